@@ -96,10 +96,10 @@ func (ld *Ledger) ExternalPools(tenant, mirror string, cursor uint32, limit int)
 }
 
 // ExternalQueues returns the external pools that have queued requests in a current report, with about limit requests in
-// total. An empty tenant or feature means all of them.
-func (ld *Ledger) ExternalQueues(tenant, feature string, limit int) (pools []ExternalPoolRecord) {
+// total. Only the tenant, vendor and feature of the filter apply.
+func (ld *Ledger) ExternalQueues(f Filter, limit int) (pools []ExternalPoolRecord) {
 	for _, p := range ld.eachExternalPool {
-		selected := selects(tenant, p.Tenant) && selects(feature, p.Feature)
+		selected := selects(f.Tenant, p.Tenant) && selects(f.Vendor, p.Vendor) && selects(f.Feature, p.Feature)
 		if selected && len(p.Queue) > 0 && limit > 0 && !ld.stale(p) {
 			pools = append(pools, *p)
 			limit -= len(p.Queue)

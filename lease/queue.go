@@ -486,17 +486,18 @@ func (ld *Ledger) QueueAfter(tenant, feature string, after Turn, limit int) (out
 	return ld.QueueMatching(Filter{Tenant: tenant, Feature: feature}, after, limit)
 }
 
-// QueueMatching is like QueueAfter, but also applies a filter's conditions on the client and the session.
+// QueueMatching is like QueueAfter, but also applies a filter's conditions on the vendor, the client and the session.
 func (ld *Ledger) QueueMatching(f Filter, after Turn, limit int) (out []QueueEntry, more bool) {
 	f.parseNames()
 	var slots []entrySlot
 	last := QueueRecord{Priority: after.Priority, Ticket: after.Ticket}
-	selected := func(it Item) bool { return selects(f.Feature, it.Feature) }
 	for slot, p := range ld.eachEntry {
 		follows := after == Turn{} || compareEntries(&last, p) < 0
-		if p.Cancelled || !follows || !selects(f.Tenant, ld.owner(p.session()).tenant()) || !selects(f.Session, ld.sessions.At(p.session()).ID) {
+		tenant := ld.owner(p.session()).tenant()
+		if p.Cancelled || !follows || !selects(f.Tenant, tenant) || !selects(f.Session, ld.sessions.At(p.session()).ID) {
 			continue
 		}
+		selected := func(it Item) bool { return ld.selectsDemand(&f, tenant, demand{it, p.Books != ""}) }
 		if slices.ContainsFunc(p.Items, selected) && f.selectsClient(ld.principalOf(p.session())) {
 			slots = append(slots, slot)
 		}
@@ -507,6 +508,17 @@ func (ld *Ledger) QueueMatching(f Filter, after Turn, limit int) (out []QueueEnt
 		out = append(out, ld.showEntry(slot))
 	}
 	return out, len(few) < len(slots)
+}
+
+// selectsDemand applies a filter's conditions on the feature and the vendor to an item in the queue.
+func (ld *Ledger) selectsDemand(f *Filter, tenant string, d demand) bool {
+	own := selects(f.Feature, d.Feature)
+	if own && f.Vendor == "" || !own && !f.IncludeDrawn {
+		return own
+	}
+	return slices.ContainsFunc(ld.poolIndex.ofFeature(featureKey{tenant, cmp.Or(f.Feature, d.Feature)}), func(pool poolSlot) bool {
+		return selects(f.Vendor, ld.pools.At(pool).Vendor) && ld.mayDrawOn(pool, d)
+	})
 }
 
 // compareEntries defines the queue order: highest priority first, and then order of arrival.

@@ -31,7 +31,7 @@ func pageSizeOf(limit uint32) int {
 const queuePageToken = "%d.%d"
 
 func (h *queueService) QueueList(ctx context.Context, r *pb.QueueListRequest) (*pb.QueueListResponse, error) {
-	if err := decode.CheckNames("feature", r.GetFeature(), "user", r.GetUser()); err != nil {
+	if err := decode.CheckNames("feature", r.GetFeature(), "vendor", r.GetVendor(), "user", r.GetUser()); err != nil {
 		return nil, err
 	}
 	var after lease.Turn
@@ -40,14 +40,15 @@ func (h *queueService) QueueList(ctx context.Context, r *pb.QueueListRequest) (*
 			return nil, decode.ErrPageToken
 		}
 	}
-	filter := lease.Filter{Tenant: r.GetTenant(), Feature: r.GetFeature(), User: r.GetUser(), Keep: auth.CallerOf(ctx).OnlyOwn(r.GetUser())}
+	filter := lease.Filter{Tenant: r.GetTenant(), Vendor: r.GetVendor(), Feature: r.GetFeature(), IncludeDrawn: r.GetIncludeDrawn(),
+		User: r.GetUser(), Keep: auth.CallerOf(ctx).OnlyOwn(r.GetUser())}
 	var places []lease.QueueEntry
 	var external []lease.ExternalPoolRecord
 	var more bool
 	st, err := h.s.read(ctx, r.GetStale(), func(ld *lease.Ledger) {
 		places, more = ld.QueueMatching(filter, after, pageSizeOf(r.GetLimit()))
 		if r.GetPageToken() == "" && r.GetUser() == "" {
-			external = ld.ExternalQueues(r.GetTenant(), r.GetFeature(), pageSizeOf(r.GetLimit()))
+			external = ld.ExternalQueues(filter, pageSizeOf(r.GetLimit()))
 		}
 	})
 	if err != nil {

@@ -78,8 +78,8 @@ type ChangeFilter struct {
 	Tenant, Kind, TokenID string
 	// Person is any part of the person, in either case.
 	Person string
-	// OfTenants leaves out the changes that have no tenant.
-	OfTenants bool
+	// Unscoped selects the changes that have no tenant, whatever Tenant is.
+	Unscoped bool
 }
 
 // ChangeKey returns the key of a change.
@@ -89,8 +89,8 @@ func ChangeKey(c *Change) Key { return Key{Position{lease.Date(c.Date), c.Index}
 func (r *Reader) Changes(l Listing, f ChangeFilter, visit func(*Change) bool) error {
 	more := true
 	for _, w := range r.days(&l, Changes, "command") {
-		w = w.and("? IN ('', tenant) AND ? IN ('', kind) AND ? IN ('', token_id) AND instr(lower(person), lower(?)) AND NOT (? AND tenant = '')",
-			f.Tenant, f.Kind, f.TokenID, f.Person, f.OfTenants)
+		w = w.and("iif(tenant = '', ?, ? IN ('', tenant)) AND ? IN ('', kind) AND ? IN ('', token_id) AND instr(lower(person), lower(?))",
+			f.Unscoped, f.Tenant, f.Kind, f.TokenID, f.Person)
 		err := r.changes(w, !l.OldestFirst, func(c *Change) error {
 			if more = visit(c); !more {
 				return errStop

@@ -29,7 +29,7 @@ func (n *node) changes() (list []string, gaps []history.GapReason) {
 		for _, g := range must(r.ChangeCoverage(lease.DateOf(monday), 0)).Gaps {
 			gaps = append(gaps, g.Reason)
 		}
-		return r.Changes(history.Listing{OldestFirst: true}, history.ChangeFilter{}, func(c *history.Change) bool {
+		return r.Changes(history.Listing{OldestFirst: true}, history.ChangeFilter{Unscoped: true}, func(c *history.Change) bool {
 			list = append(list, fmt.Sprint(c.Subject, c.Count))
 			return true
 		})
@@ -145,7 +145,8 @@ func BenchmarkListingAMonthOfChanges(b *testing.B) {
 	for name, c := range map[string]struct {
 		days   time.Duration
 		filter history.ChangeFilter
-	}{"a month of 400 days": {days: 400}, "one token in a month that has all": {30, history.ChangeFilter{TokenID: "7"}}, "a month that has all": {days: 30}} {
+	}{"a month of 400 days": {400, history.ChangeFilter{Unscoped: true}}, "one token in a month that has all": {30, history.ChangeFilter{TokenID: "7", Unscoped: true}},
+		"a month that has all": {30, history.ChangeFilter{Unscoped: true}}} {
 		b.Run(name, func(b *testing.B) {
 			site := recordingSite()
 			store := site.Open(history.Config{Dir: b.TempDir()})

@@ -42,15 +42,18 @@ func hideIn(v reflect.Value) {
 		}
 	case reflect.Struct:
 		for i := range v.NumField() {
-			if field := v.Field(i); field.CanSet() && !isSessionSecret(v, i) {
+			if field := v.Field(i); field.CanSet() && !isSecret(v, i) {
 				hideIn(field)
 			}
 		}
 	}
 }
 
-// isSessionSecret reports whether a field holds a session's secret. It may be any text, and only its digest is stored.
-func isSessionSecret(message reflect.Value, i int) bool {
-	field := message.Field(i)
-	return field.Kind() == reflect.String && field.Len() >= minCredential && message.Type().Field(i).Name == "SessionSecret"
+// isSecret reports whether a field is meant to hold a secret, of which only a digest is stored. A session's may be any text.
+func isSecret(message reflect.Value, i int) bool {
+	if field := message.Field(i); field.Kind() != reflect.String || field.Len() < minCredential {
+		return false
+	}
+	name := message.Type().Field(i).Name
+	return name == "SessionSecret" || name == "Secret" && message.Type() == reflect.TypeFor[pb.TokenCreateRequest]()
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/seatkeeper/seatkeeper/fsm"
@@ -31,6 +32,7 @@ func (h *accessService) TokenRevoke(ctx context.Context, r *pb.TokenRevokeReques
 		return nil, err
 	}
 	answer := &pb.TokenRevokeResponse{Preview: compareTokens(tokens)}
+	h.noteWhatRemains(ctx, r, tokens, answer)
 	_, err = h.s.cfg.Replicate(ctx, fsm.RevokeToken{ID: r.GetId(), By: auth.CallerOf(ctx).Name})
 	return answer, err
 }
@@ -56,7 +58,7 @@ func (h *accessService) TokenRevokeCheck(ctx context.Context, r *pb.TokenRevokeR
 			scopes[[2]string{x.Tenant, x.User}] = true
 		}
 	}
-	h.noteWhatRemains(ctx, r, answer)
+	h.noteWhatRemains(ctx, r, tokens, answer)
 
 	// A session does not record its access token, so the preview lists all programs that could be using one of these.
 	var view *lease.View
@@ -154,7 +156,7 @@ func (h *accessService) revokeSeveral(ctx context.Context, r *pb.TokenRevokeRequ
 		all = append(all, revoked...)
 	}
 	answer.Preview = compareTokens(all)
-	h.noteWhatRemains(ctx, r, answer)
+	h.noteWhatRemains(ctx, r, all, answer)
 	return answer, nil
 }
 
@@ -184,14 +186,42 @@ func (h *accessService) revokeAll(ctx context.Context, tokens []*access.Token) (
 	return all, nil
 }
 
-// noteWhatRemains says what a user keeps after the revocation. Everybody who may revoke tokens may read the policy.
-func (h *accessService) noteWhatRemains(ctx context.Context, r *pb.TokenRevokeRequest, answer *pb.TokenRevokeResponse) {
+// createdNote names the valid access tokens that were created with the revoked ones.
+func createdNote(caller auth.Caller, table *access.Table, today lease.Date, revoked []*access.Token) *string {
+	creators := map[string]bool{}
+	for _, x := range revoked {
+		if len(x.ManagedRoles()) > 0 {
+			creators[x.ID] = true
+		}
+	}
+	if len(creators) == 0 {
+		return nil
+	}
+
+	created := map[string]bool{}
+	for x := range table.All() {
+		if creators[x.CreatorID] && !x.Expired(today) && manages(caller, x) {
+			created[x.ID] = true
+		}
+	}
+	for _, x := range revoked {
+		delete(created, x.ID)
+	}
+	if len(created) == 0 {
+		return nil
+	}
+	return new(fmt.Sprintf("These access tokens were created with a revoked one, and stay valid: %s.", listInNote(slices.Sorted(maps.Keys(created)))))
+}
+
+// noteWhatRemains says what the revocation does not end. Everybody who may revoke tokens may read the policy.
+func (h *accessService) noteWhatRemains(ctx context.Context, r *pb.TokenRevokeRequest, revoked []*access.Token, answer *pb.TokenRevokeResponse) {
+	table, today := h.s.cfg.Node.Access()
+	answer.CreatedNote = createdNote(auth.CallerOf(ctx), table, today, revoked)
 	tenant, user := r.GetTenant(), r.GetUser()
 	if user == "" {
 		return
 	}
 
-	table, today := h.s.cfg.Node.Access()
 	var namesakes []string
 	for _, x := range tokensOf(table, cmp.Or(tenant, lease.DefaultTenant), true) {
 		own, selected := names.VerifiedUser(x.User), names.VerifiedUser(user)

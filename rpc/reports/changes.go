@@ -41,8 +41,9 @@ func (s *Service) Changes(ctx context.Context, req *pb.ChangesRequest) (*pb.Chan
 }
 
 func changeFilter(req *pb.ChangesRequest, who auth.Caller) (history.ChangeFilter, error) {
+	seesCluster := who.Token == nil || who.Token.Role == access.Admin && who.Tenant() == ""
 	f := history.ChangeFilter{Tenant: req.GetTenant(), Kind: req.GetKind(), TokenID: req.GetTokenId(), Person: req.GetPerson(),
-		OfTenants: who.Token != nil && who.Token.Role != access.Admin}
+		Unscoped: seesCluster && (req.GetTenant() == "" || req.GetIncludeUnscoped())}
 	switch {
 	case f.Kind != "" && !slices.Contains(changes.Kinds, f.Kind):
 		return f, apierror.Invalid(fmt.Sprintf("unknown kind %.40q; use one of %s", f.Kind, strings.Join(changes.Kinds, ", ")))

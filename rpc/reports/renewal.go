@@ -39,11 +39,14 @@ func (s *Service) Renewal(ctx context.Context, req *pb.RenewalRequest) (*pb.Rene
 	if s.AwaitPrices != nil {
 		s.AwaitPrices(ctx, req.GetTenant())
 	}
+	answer := &pb.RenewalResponse{SettingsVersion: s.settingsVersion(req.GetTenant())}
+	if answer.SettingsVersion == req.GetUnlessSettingsVersion() {
+		return answer, nil
+	}
 	report, err := s.newSurvey(req.GetTenant(), req)
 	if err != nil {
 		return nil, err
 	}
-	answer := &pb.RenewalResponse{}
 	return answer, s.read(ctx, &s.historySlots, req.GetTenant(), func(r reader) (err error) {
 		q := &report.query
 		to := min(cmp.Or(q.To, r.Now()), r.Now())

@@ -17,13 +17,21 @@ export const token = {
   onChange: (listener) => addEventListener('storage', (e) => { if (e.key === STORE || e.key === null) listener(); }),
 };
 
+/** @type {Record<string, string>} replaces the messages that the server words for programs */
+const PLAIN = {
+  unknown_outcome: 'the cluster did not confirm the change in time; it is safe to try again',
+  not_leader: 'the cluster has no leader at the moment; try again shortly',
+};
+
 // Problem is an error response from the API, or a failure to reach the API.
 export class Problem extends Error {
   /** @param {number} code @param {{message?: string, reason?: string} | null} body */
   constructor(code, body) {
-    super(body?.message || `the server returned HTTP ${code}`);
+    super(PLAIN[body?.reason ?? ''] || body?.message || `the server returned HTTP ${code}`);
     this.status = code;
     this.reason = body?.reason ?? '';
+    // unanswered is true if a change may have been made. A proxy's error has no reason.
+    this.unanswered = ['unknown_outcome', 'unreachable'].includes(this.reason) || (code >= 500 && !this.reason);
   }
 }
 
@@ -90,7 +98,7 @@ async function request(method, path, params, body, signal) {
     if (status(resp) < 400) return await resp.json();
   } catch { // browsers word network errors differently, and none of them is helpful
     const changes = method !== 'GET' && !/\/(check|preview|plan)$/.test(path) && !(body && 'dry_run' in body);
-    throw new Problem(0, { message: `${location.host} is unreachable${changes ? '; the change may have been applied, so check before you retry' : ''}` });
+    throw new Problem(0, { reason: 'unreachable', message: `${location.host} is unreachable${changes ? '; the change may have been applied, and it is safe to try again' : ''}` });
   }
   throw await toProblem(resp);
 }
@@ -127,7 +135,7 @@ export async function retried(send, reasons = ['not_leader', 'unknown_outcome'],
  */
 export async function convert(name, params) {
   const resp = await fetch(`${name}?${new URLSearchParams(params)}`, { cache: 'no-store', credentials: 'omit' }).catch(() => null);
-  if (!resp) throw new Problem(503, { message: 'this node is unreachable' });
+  if (!resp) throw new Problem(0, { message: 'this node is unreachable' });
   if (!resp.ok) throw await toProblem(resp);
   const answer = await resp.json();
   if (answer.refusal) throw new Problem(400, { message: answer.refusal });

@@ -1,10 +1,11 @@
 // The Changes section lists the administrative changes, and who made them.
-import { h, button, card } from './dom.js';
+import { card } from './dom.js';
 import { instant, stamp, when } from './format.js';
-import { get } from './api.js';
-import { urlOf } from './pages.js';
+import { linkTo } from './subject.js';
+import { periodFields } from './subject-fields.js';
+import { pager } from './pager.js';
 import { Table } from './table.js';
-import { Filters, choice, period, searchField } from './filters.js';
+import { Filters, choice, searchField } from './filters.js';
 import { reader } from './reader.js';
 import { created } from './coverage.js';
 import { exportButton } from './export.js';
@@ -17,59 +18,43 @@ const KINDS = {
   lease: 'Leases', booking: 'Bookings', note: 'Silenced alarms and notes', mirror: 'Mirrors', member: 'Members', backup: 'Backups', cluster: 'Cluster',
 };
 
-/** changesOfToken returns the URL of the changes that were made with an access token. @param {string} id */
-export const changesOfToken = (id) => id && urlOf('changes', { token_id: id, days: '365' });
+/** changesOfToken returns the URL of the changes that were made with an access token. @param {App} app @param {string} id */
+export const changesOfToken = (app, id) => id && linkTo(app, 'changes', {}, { token_id: id, ...(app.subject.days !== 'dates' && { days: '365' }) });
 
 /** @param {App} app @returns {View} */
 export function changes(app) {
   const person = searchField('person', 'Name');
   const token = searchField('token_id', 'Token ID');
   const kind = choice('kind', KINDS);
-  const days = period(30);
-  const filters = new Filters({ Person: person, Token: token, Kind: kind, ...days.fields }, () => goToPage([]));
+  const filters = new Filters({ Person: person, Token: token, Kind: kind, ...periodFields('changes') }, () => pages.open());
   /** @type {Table<Api.RecordedChange>} */
   const table = new Table('Changes', [
     { name: 'Change', text: (c) => `${c.kind} ${c.action}`, detail: (c) => c.subject },
     { name: 'Time', text: (c) => when(c.time) },
-    { name: 'Tenant', text: (c) => c.tenant, optional: true, shown: () => !app.frame.who.tenant },
-    { name: 'Person', text: (c) => c.person },
-    { name: 'Token', kind: 'mono', text: (c) => c.token_id, link: (c) => changesOfToken(c.token_id) },
-    { name: 'Address', text: (c) => c.address },
-    { name: 'Details', text: (c) => c.details.join('; '), under: true },
+    { name: 'Tenant', text: (c) => c.tenant || 'all', shown: () => !app.frame.who.tenant },
+    { name: 'Person', kind: 'name', text: (c) => c.person },
+    { name: 'Token', under: true, text: (c) => c.token_id, link: (c) => changesOfToken(app, c.token_id) },
+    { name: 'Address', under: true, text: (c) => c.address },
+    { name: 'Details', kind: 'text line lines', text: (c) => c.details.join('\n') },
   ]);
-  const newer = button('Newer', () => goToPage(pages.slice(0, -1)));
-  const older = button('Older', () => goToPage([...pages, following]));
-  const pager = h('div', { class: 'pager' }, newer, older);
-  /** @type {string[]} the page tokens up to the current page */
-  let pages = [];
-  let following = '';
+  const pages = pager(app, { table: table.el, param: 'before', labels: ['Newer', 'Older'], params: () => filters.params(), load: () => list.load() });
 
-  const filter = () => ({ tenant: app.tenant, person: person.value.trim(), token_id: token.value.trim(), kind: kind.value, ...days.range() });
-  const ask = (/** @type {AbortSignal} */ signal) => get('/v1/changes', { ...filter(), page_size: PAGE, page_token: pages.at(-1) }, signal);
+  const filter = () => ({ include_unscoped: true, person: person.value.trim(), token_id: token.value.trim(), kind: kind.value });
+  const ask = (/** @type {AbortSignal} */ signal) => app.ask('/v1/changes', { ...filter(), page_size: PAGE, page_token: pages.token() }, signal);
   const csv = exportButton(app, {
     name: 'changes',
     fields: ['time', 'person', 'token_id', 'address', 'tenant', 'kind', 'action', 'subject', 'details'],
-    filter,
-    page: (asked, next, signal) => get('/v1/changes', { ...asked, oldest_first: true, page_token: next }, signal)
-      .then((page) => ({ ...page, items: page.changes.map((c) => ({ ...c, details: c.details.join('; ') })) })),
+    path: '/v1/changes',
+    params: () => ({ ...filter(), oldest_first: true }),
+    items: (page) => page.changes.map((c) => ({ ...c, details: c.details.join('; ') })),
   });
-  const list = reader(app, { call: 'GET /v1/changes', ask, draw, outside: [csv] }, table.el, pager);
-
-  /** @param {string[]} tokens */
-  function goToPage(tokens) {
-    pages = tokens;
-    app.address({ ...filters.params(), before: pages.at(-1) ?? '' });
-    list.load();
-  }
+  const list = reader(app, { call: 'GET /v1/changes', ask, draw, outside: [csv] }, table.el, pages.el);
 
   /** @param {Api.ChangesResponse} answer */
   function draw({ changes: found, coverage, next_page_token: next }) {
-    following = next;
     table.set(found.toReversed());
     csv.hidden = !found.length;
-    newer.disabled = !pages.length;
-    older.disabled = !next;
-    pager.hidden = newer.disabled && older.disabled;
+    pages.set(next);
     const began = created(coverage);
     return `${found.length ? '' : 'No results.'} ${began ? `No changes were recorded before ${stamp(instant(began))}.` : ''}`.trim();
   }
@@ -77,6 +62,6 @@ export function changes(app) {
   return {
     parts: [card('Changes', csv, filters.el, list.el)],
     load: list.load,
-    show(params) { filters.restore(params); pages = params.getAll('before'); },
+    show(params) { filters.restore(params); pages.restore(params); },
   };
 }

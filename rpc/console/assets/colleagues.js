@@ -2,15 +2,15 @@
 import { h, setText, button, card, facts, labelled, warning } from './dom.js';
 import { byName, number, plural, when } from './format.js';
 import { post } from './api.js';
-import { urlOf, userColumn } from './pages.js';
+import { userColumn } from './pages.js';
+import { linkTo } from './subject.js';
 import { grouped, multiTenant } from './pools.js';
 import { Table, actionColumn } from './table.js';
 import { matches } from './filters.js';
 import { reader } from './reader.js';
 import { afterwards, confirm, modal } from './dialog.js';
-import { impacts } from './effects.js';
 import { revokeAll } from './takeback.js';
-import { lifetimeField, listTokens, showOnce, unlisted } from './token-form.js';
+import { lifetimeField, listTokens, showOnce, tokenCreator, unlisted } from './token-form.js';
 import { foldName } from './names.js';
 /** @import { App } from './app.js' */
 
@@ -30,46 +30,74 @@ function add(app, known) {
     setText(exists, hasAccess(user) ? `${user} already has access. This creates another access token, and the existing ones stay valid.` : '');
   });
 
+  const createToken = tokenCreator();
   async function run() {
     const user = name.value.trim();
-    const outcome = hasAccess(user) ? `Created another access token for ${user}` : `Added ${user}`;
-    const made = await post('/v1/tokens', { role: 'client', tenant, user, description: 'connection string', expires_in_s: lifetime.seconds() });
+    const outcome = exists.textContent ? `Created another access token for ${user}` : `Added ${user}`;
+    const made = await createToken({ role: 'client', tenant, user, description: 'connection string', expires_in_s: lifetime.seconds() });
     return { outcome, next: () => showOnce(made) };
   }
   confirm(app, { id: 'add', title: `Add a colleague${multiTenant(app.status, [{ tenant }]) ? ` to tenant ${tenant}` : ''}`, yes: 'Add', run },
     labelled('Login name on their computer', name), exists, lifetime.el);
 }
 
-/** showRemains is the last step of a removal, because its link can leave the page. @param {Colleague} colleague @param {Api.TokenRevokeResponse} removal */
-function showRemains({ tenant, user }, { policy_note: named, sign_in_note: signIn, namesake_note: namesakes }) {
-  if (!named && !signIn && !namesakes) return;
+/** showRemains is the last step of a removal, because its link can leave the page. @param {App} app @param {Colleague} colleague @param {Api.TokenRevokeResponse} removal */
+function showRemains(app, { tenant, user }, { policy_note: named, sign_in_note: signIn, namesake_note: namesakes, created_note: created }) {
+  if (!named && !signIn && !namesakes && !created) return;
   const dialog = modal('remains', `What remains of ${user}`,
-    named && h('p', null, `${named} `, h('a', { href: urlOf('policy', { tenant }), text: 'Open the policy' })),
-    signIn && h('p', { text: signIn }),
-    namesakes && h('p', { text: namesakes }),
+    named && h('p', null, `${named} `, h('a', { href: linkTo(app, 'policy', { tenant }), text: 'Open the policy' })),
+    ...[signIn, namesakes, created].map((text) => text && h('p', { text })),
     h('div', { class: 'buttons' }, button('Close', () => dialog.close())));
 }
 
 /** @param {App} app @param {Colleague} colleague */
 function remove(app, colleague) {
   const { tenant, user } = colleague;
+  /** @type {Api.TokenRevokeResponse | undefined} the preview of the attempt that may have revoked the tokens */
+  let attempt;
+  /** @type {Api.TokenRevokeResponse} */
+  let check;
+
   /** @param {AbortSignal} signal */
   async function load(signal) {
-    const { preview, revoked } = await post('/v1/tokens/revoke/check', { tenant, user }, signal);
-    const tokens = revoked.map((t) => `${t.id} (${t.role})`).join(', ') || 'none that you may revoke';
-    return { body: [facts({ Tenant: multiTenant(app.status, [{ tenant }]) && tenant, 'Access tokens': tokens }), ...impacts(preview)] };
+    check = await post('/v1/tokens/revoke/check', { tenant, user }, signal);
+    const { preview, revoked } = check;
+    return {
+      final: [
+        revoked.some((t) => !t.tenant) && `${user} has an access token for all tenants, and so loses access to the other tenants too.`,
+        revoked.length > 0 && 'These access tokens are revoked, and the programs that use them lose their seats. This cannot be undone.',
+      ],
+      preview,
+      warnings: [check.created_note ?? ''],
+      notes: [check.namesake_note, check.policy_note, check.sign_in_note],
+      body: [facts({
+        Tenant: multiTenant(app.status, [{ tenant }]) && tenant,
+        'Access tokens': revoked.map((t) => `${t.id} (${t.role}${t.tenant ? '' : ', all tenants'})`).join(', ') || (attempt ? 'already revoked' : 'none that you may revoke'),
+      })],
+    };
   }
+
+  /** freeSeats offers to free the user's seats in one tenant after the other. @param {string[]} tenants @param {string} outcome @param {() => void} last */
+  function freeSeats([first, ...rest], outcome, last) {
+    afterwards(revokeAll(app, { tenant: first, user }, outcome), () => (rest.length ? freeSeats(rest, outcome, last) : last()));
+  }
+
   async function run() {
-    const removal = await post('/v1/tokens/revoke', { tenant, user });
+    if (check.revoked.length) attempt = check;
+    const sent = await post('/v1/tokens/revoke', { tenant, user });
+    const removal = sent.revoked.length ? sent : attempt ?? sent;
     const others = removal.remaining ? `. ${user} still has ${plural(removal.remaining, 'access token')} that only an admin can revoke` : '';
     const done = removal.revoked.length ? `Revoked ${plural(removal.revoked.length, 'access token')} of ${user}` : `No access token of ${user} was left to revoke`;
     const outcome = done + others;
-    return { outcome, next: () => afterwards(revokeAll(app, colleague, `${outcome}.`), () => showRemains(colleague, removal)) };
+    const tenants = new Set([tenant, ...attempt?.preview?.impacts.flatMap((impact) => impact.named.map((x) => x.tenant)) ?? []]);
+    return { outcome, next: () => freeSeats([...tenants], `${outcome}.`, () => showRemains(app, colleague, removal)) };
   }
   confirm(app, { id: 'remove', title: `Remove ${user}?`, yes: 'Remove', danger: true, load, run },
-    warning('These access tokens are revoked, and the programs that use them lose their seats. This cannot be undone.'),
     h('p', { text: 'If the user holds seats, you can free them at once in the next step.' }));
 }
+
+/** @param {Colleague} c */
+const scopeOf = (c) => (c.tokens.every((t) => t.tenant) ? c.tenant : 'all tenants');
 
 /** expiryOf returns when a colleague's last access token expires. @param {Colleague} c */
 function expiryOf({ tokens }) {
@@ -81,8 +109,8 @@ function expiryOf({ tokens }) {
 export function colleagues(app, query) {
   /** @type {Table<Colleague>} */
   const table = new Table('Colleagues', [
-    userColumn,
-    { name: 'Tenant', kind: 'tenant', text: (c) => c.tenant, shown: (all) => all.some((c) => c.tenant !== app.oneTenant) },
+    userColumn(app),
+    { name: 'Tenant', kind: 'tenant', text: scopeOf, shown: (all) => all.some((c) => scopeOf(c) !== app.oneTenant) },
     { name: 'Roles', text: (c) => [...new Set(c.tokens.map((t) => t.role))].join(', ') },
     { name: 'Access tokens', kind: 'num', text: (c) => number(c.tokens.length) },
     { name: 'Access expires', text: expiryOf },

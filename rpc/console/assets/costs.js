@@ -4,7 +4,7 @@ import { exactMoney, monthName, number } from './format.js';
 import { grouped, multiTenant, sum } from './pools.js';
 import { userPage } from './pages.js';
 import { Table } from './table.js';
-import { daysOf } from './filters.js';
+import { daysOf } from './subject.js';
 import { save } from './export.js';
 /** @import { App } from './app.js' */
 /** @typedef {{name: string, tenant?: string, link?: string, parts: Api.RenewalCost[]}} Row */
@@ -21,7 +21,7 @@ function rowsOf(app, all, by) {
   const rows = [...grouped(all, (c) => `${c.tenant}/${c.unused}/${c.key}`).values()].toSorted((a, b) => total(b) - total(a)).map((parts) => {
     const [{ tenant, key, unused }] = parts;
     const name = unused ? 'Unused features' : key || `No ${COST_BY[by].toLowerCase()}`;
-    return { name, tenant: multiTenant(app.status, all) ? tenant : '', link: by === 'user' ? userPage({ tenant, user: key }) : '', parts };
+    return { name, tenant: multiTenant(app.status, all) ? tenant : '', link: by === 'user' ? userPage(app, { tenant, user: key }) : '', parts };
   });
   const rest = rows.splice(SHOWN);
   return [...rows, ...(rest.length ? [{ name: `${number(rest.length)} more in the CSV file`, parts: rest.flatMap((r) => r.parts) }] : []), { name: 'Total', parts: all }];

@@ -4,6 +4,7 @@ import { DAY, instant, plural, some } from './format.js';
 import { get } from './api.js';
 import { now } from './clock.js';
 import { grouped, multiTenant } from './pools.js';
+import { linkTo } from './subject.js';
 import { itemsText } from './queue.js';
 import { sameUser } from './names.js';
 /** @import { App } from './app.js' */
@@ -28,8 +29,8 @@ function line(label, href) {
 
 /** @param {App} app */
 export function demand(app) {
-  const waiting = line('Waiting', '#queue');
-  const denied = line('Denied', '#denials?days=1&only=true');
+  const waiting = line('Waiting', linkTo(app, 'queue', {}));
+  const denied = line('Denied', linkTo(app, 'denials', {}, { days: '1', only: 'true' }));
   let queued = '';
 
   async function loadQueue() {

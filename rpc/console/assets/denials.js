@@ -1,20 +1,20 @@
 // The Denials section lists denied checkouts and their reasons, with totals for the selected period.
-import { h, setText, setAttr, button, card, showTop, Rows } from './dom.js';
+import { h, setText, setAttr, button, card, Rows } from './dom.js';
 import { instant, joined, number, plural, when } from './format.js';
-import { get } from './api.js';
 import { now } from './clock.js';
 import { multiTenant, tenantColumn } from './pools.js';
 import { featureColumn, featurePage, userColumn, userPage } from './pages.js';
 import { Table } from './table.js';
-import { Filters, choice, period, searchField } from './filters.js';
-import { subjectFields } from './subject.js';
+import { Filters, choice, searchField } from './filters.js';
+import { rangeOf } from './subject.js';
+import { periodFields, subjectFields } from './subject-fields.js';
+import { pager } from './pager.js';
 import { reader } from './reader.js';
 import { lowerBound } from './coverage.js';
 import { exportButton } from './export.js';
 import { DENIED, denialAdvice, denialCause } from './reasons.js';
 /** @import { App, View } from './app.js' */
 /** @import { Column } from './table.js' */
-/** @import { Filter } from './filters.js' */
 
 const PAGE = 50;
 const FEW = 10; // the number of denials on the page of a feature or user
@@ -24,11 +24,14 @@ const OWN = 'Only your own denials are shown.';
 /** @param {Api.Denial} d */
 const cause = (d) => (d.paid_by && d.reason === 'no_seats' ? `not enough ${d.paid_by} available` : denialCause(d.reason));
 
+/** @param {Api.Denial} d */
+const isTrue = (d) => !d.retry && !d.served;
+
 /** outcome avoids the reports' terms for an end user. @param {App} app @param {Api.Denial} d */
 function outcome(app, d) {
   if (d.served) return `granted at ${when(d.served)}`;
   if (app.isClient) return d.retry ? 'denied again' : 'denied';
-  return d.retry ? 'retry' : 'true denial';
+  return isTrue(d) ? 'true denial' : 'retry';
 }
 
 /** @param {App} app @returns {Column<Api.Denial>[]} */
@@ -36,7 +39,7 @@ const columns = (app) => [
   featureColumn(app),
   tenantColumn(app),
   { name: 'Time', text: (d) => when(d.time) },
-  userColumn,
+  userColumn(app),
   { name: 'Host', kind: 'name', text: (d) => d.host },
   { name: 'Seats', kind: 'num', text: (d) => number(d.count) },
   { name: 'Reason', kind: 'text line', text: cause, detail: (d) => (app.isClient ? '' : `(${d.reason})`) },
@@ -53,10 +56,10 @@ const counts = (app, c) => `${plural(c.true_denials, app.isClient ? 'denial' : '
 
 /**
  * recentDenials lists the newest denials of one feature or user.
- * @param {App} app @param {() => Filter} filter
+ * @param {App} app
  * @param {Column<Api.Denial>} [action] is given on a user's page, where the list also says what to do
  */
-export function recentDenials(app, filter, action) {
+export function recentDenials(app, action) {
   const [feature, ...rest] = columns(app).filter((c) => !['Tenant', 'Retryable', action && 'User'].includes(c.name));
   const kept = [{ ...feature, shown: (/** @type {Api.Denial[]} */ all) => Boolean(action) || all.some((d) => d.variant) }, ...rest];
   /** @type {Table<Api.Denial>} */
@@ -73,7 +76,7 @@ export function recentDenials(app, filter, action) {
     if (!found.length) return `${none(coverage)}${action ? ' If a checkout failed anyway, run seatkeeper doctor on the computer where it failed.' : ''}`;
     return more && `Showing the newest ${FEW} attempts.`;
   }
-  const ask = (/** @type {AbortSignal} */ signal) => get('/v1/denials', { ...filter(), totals: true, page_size: FEW }, signal);
+  const ask = (/** @type {AbortSignal} */ signal) => app.ask('/v1/denials', { totals: true, page_size: FEW }, signal);
   return { count, ...reader(app, { call: 'GET /v1/denials', ask, draw, outside: [count] }, table.el) };
 }
 
@@ -115,8 +118,7 @@ export function denials(app) {
   const subject = subjectFields(app);
   const reason = choice('reason', { '': 'All reasons', ...Object.fromEntries(Object.keys(DENIED).map((code) => [code, denialCause(code)])) });
   const only = choice('only', { '': 'All attempts', true: 'True denials' });
-  const days = period(7);
-  const filters = new Filters({ Search: search, ...subject.fields, Reason: reason, ...(!app.isClient && { Show: only }), ...days.fields }, () => goToPage([]));
+  const filters = new Filters({ Search: search, ...subject.fields, Reason: reason, ...(!app.isClient && { Show: only }), ...periodFields('denials') }, () => pages.open());
   /** @type {Api.DenialCount[]} */
   let byFeature = [];
   const tenantOf = (/** @type {Api.DenialCount} */ c) => (multiTenant(app.status, byFeature) ? c.tenant : '');
@@ -127,62 +129,42 @@ export function denials(app) {
     return (c.key || 'unspecified') + (owners && ` (${owners})`);
   }
   const features = ranking('By feature', (c) => narrow({ feature: c.key, tenant: tenantOf(c), vendor: vendorOf(c) }),
-    { name, link: (c) => featurePage(app.status, { tenant: c.tenant, vendor: c.vendor, feature: c.key }, days.params()) });
+    { name, link: (c) => featurePage(app, { tenant: c.tenant, vendor: c.vendor, feature: c.key }) });
   const reasons = ranking('By reason', (c) => narrow({ reason: c.key }), { name: (c) => denialCause(c.key) });
   const users = ranking('By user', (c) => narrow({ user: c.key, tenant: tenantOf(c) }),
-    { name, link: (c) => userPage({ tenant: c.tenant, user: c.key }, days.params()) });
+    { name, link: (c) => userPage(app, { tenant: c.tenant, user: c.key }) });
   const rankings = h('div', { class: 'rankings' }, features.el, reasons.el, users.el);
   const table = new Table('Denials', columns(app));
   const count = h('span', { class: 'muted' });
-  const newer = button('Newer', () => turnTo(pages.slice(0, -1)));
-  const older = button('Older', () => turnTo([...pages, following]));
-  const pager = h('div', { class: 'pager' }, newer, older);
-  /** @type {string[]} the page tokens up to the current page */
-  let pages = [];
-  let following = '';
-  const filter = () => ({ ...subject.filter(), search: search.value.trim(), reason: reason.value, only_true: Boolean(only.value), ...days.range() });
-  const ask = (/** @type {AbortSignal} */ signal) => get('/v1/denials', { ...filter(), totals: true, page_size: PAGE, page_token: pages.at(-1) }, signal);
+  const pages = pager(app, { table: table.el, param: 'before', labels: ['Newer', 'Older'], params: () => filters.params(), load: () => list.load() });
+  const filter = () => ({ search: search.value.trim(), reason: reason.value, only_true: Boolean(only.value) });
+  const ask = (/** @type {AbortSignal} */ signal) => app.ask('/v1/denials', { ...filter(), totals: true, page_size: PAGE, page_token: pages.token() }, signal);
   const csv = exportButton(app, {
     name: 'denials',
-    fields: ['time', 'tenant', 'feature', 'version', 'count', 'user', 'host', 'project', 'reason', 'served', 'vendor', 'retry', 'rule', 'variant'],
-    filter: () => ({ ...filter(), to: filter().to || instant(now() + 1000) }), // a fixed end, so that new denials cannot prolong the export
-    page: (asked, token, signal) => get('/v1/denials', { ...asked, oldest_first: true, page_token: token }, signal).then((page) => ({ ...page, items: page.denials })),
+    fields: ['time', 'tenant', 'feature', 'version', 'count', 'user', 'host', 'project', 'reason', 'served', 'vendor', 'retry', 'rule', 'variant', 'true_denial'],
+    path: '/v1/denials',
+    params: () => ({ ...filter(), oldest_first: true, to: rangeOf(app.subject).to || instant(now() + 1000) }), // a fixed end, so that new denials cannot prolong the export
+    items: (page) => page.denials.map((d) => ({ ...d, true_denial: isTrue(d) })),
   });
-  const list = reader(app, { call: 'GET /v1/denials', ask, draw, outside: [count, csv] }, rankings, table.el, pager);
-
-  /** @param {string[]} tokens */
-  function goToPage(tokens) {
-    pages = tokens;
-    app.address({ ...filters.params(), before: pages.at(-1) ?? '' });
-    list.load();
-  }
-
-  /** @param {string[]} tokens */
-  function turnTo(tokens) {
-    goToPage(tokens);
-    showTop(table.el);
-  }
+  const list = reader(app, { call: 'GET /v1/denials', ask, draw, outside: [count, csv] }, rankings, table.el, pages.el);
 
   /** narrow adds filters to the current ones. @param {Record<string, string>} params */
   function narrow(params) {
     filters.restore(new URLSearchParams([...Object.entries(params).filter(([, value]) => value), ...Object.entries(filters.params())]));
     subject.update();
-    goToPage([]);
+    pages.open();
   }
 
   /** @param {Api.DenialsResponse} answer */
   function draw({ denials: found, totals, coverage, next_page_token: next }) {
     byFeature = totals?.by_feature ?? [];
-    following = next;
     table.set(found.toReversed());
     features.set(totals?.by_feature, totals?.denials);
     reasons.set(totals?.by_reason, totals?.denials);
     users.set(totals?.by_user, totals?.denials);
     csv.hidden = !found.length;
     rankings.hidden = !found.length || app.isClient;
-    newer.disabled = !pages.length;
-    older.disabled = !next;
-    pager.hidden = newer.disabled && older.disabled;
+    pages.set(next);
     setText(count, totals?.denials ? `${counts(app, totals)}, ${plural(totals.users, 'user')}` : '');
     if (app.isClient) return OWN;
     if (found.length) return 'A true denial is a request that did not get its seats within an hour. Its retries count only as attempts.';
@@ -193,7 +175,7 @@ export function denials(app) {
   return {
     parts: [card('Denials', allowed && [count, csv], allowed && filters.el, list.el)],
     load: () => Promise.all([list.load(), subject.recall()]),
-    show(params) { filters.restore(params); pages = params.getAll('before'); },
+    show(params) { filters.restore(params); pages.restore(params); },
     update: subject.update,
   };
 }

@@ -1,15 +1,12 @@
 // Confirmation dialogs, which are shown before every change.
-import { h, setText, setMessage, setAttr, button, report, LOADING } from './dom.js';
+import { h, setText, setMessage, setAttr, button, report, fail, LOADING } from './dom.js';
 import { Problem } from './api.js';
+import { affected, drawEffects, promises } from './effects.js';
+import { PREVIEWS, followed } from './follow.js';
 /** @import { App } from './app.js' */
 /** @import { Child } from './dom.js' */
 
-/**
- * @typedef {object} Loaded the part of a confirmation that depends on the cluster
- * @property {Child[]} body is shown above the dialog's other content
- * @property {string} [yes]
- * @property {boolean} [danger]
- */
+/** @typedef {import('./effects.js').Effects & {yes?: string, danger?: boolean}} Loaded the part of a confirmation that depends on the cluster */
 
 /**
  * @typedef {object} Question
@@ -18,13 +15,15 @@ import { Problem } from './api.js';
  * @property {string} yes
  * @property {string} [no]
  * @property {boolean} [danger]
- * @property {(signal: AbortSignal) => Promise<Loaded | string>} [load] returns a message instead if there is nothing to confirm
+ * @property {(signal: AbortSignal) => Promise<Loaded | string>} [load] returns a message instead if there is nothing to do, as after a
+ *   change whose response was lost
  * @property {HTMLElement[]} [inputs] the fields that load depends on
- * @property {() => Promise<string | {outcome: string, next(): unknown}>} run makes the change, and returns a message about the result.
- *   next opens the following step, once this dialog has closed.
+ * @property {(loaded: Loaded) => Promise<string | {outcome: string, next(): unknown}>} run makes the change, and returns a message
+ *   about the result. next opens the following step, once this dialog has closed.
  */
 
 const CONFLICT = 409;
+const CHANGED = 'Nothing was changed yet, because the effects are no longer the same. Check them, and confirm again.';
 
 /** @type {Record<string, string>} */
 const PROGRESS = { loading: LOADING, saving: 'Saving…' };
@@ -77,24 +76,33 @@ export function removeDialogs() {
   for (const dialog of questions()) dialog.remove();
 }
 
+/** outcomeOf joins the sentences of a result. @param {string} outcome @param {string[]} more */
+const outcomeOf = (outcome, more) => (more.length ? [outcome.replace(/\.?$/, '.'), ...more].join(' ') : outcome);
+
 /**
  * confirm opens a confirmation dialog with the focus on its first field, or on the cancel button if it has no fields.
  * It cannot be confirmed before it has loaded, or canceled while it saves. After a failure it keeps the user's input, and the
- * step can be repeated. A conflict means that the dialog is outdated, so it loads again.
+ * step can be repeated. It loads again while it is open and just before the change, and asks again if that reveals something new.
  * @param {App} app @param {Question} question @param {Child[]} kids
  */
 export function confirm(app, question, ...kids) {
   const { id, title, no = 'Cancel', load, run } = question;
-  const loaded = h('div', { class: 'contents' });
-  const fields = h('fieldset', { class: 'contents' }, loaded, kids);
+  const places = [h('div', { class: 'contents' }), h('div', { class: 'contents' })];
+  const fields = h('fieldset', { class: 'contents' }, places[0], kids, places[1]);
   const progress = h('p', { class: 'progress', role: 'status' });
   const wrong = h('p', { class: 'error', role: 'alert' });
   const decline = button(no, () => el.close());
   const retry = button('Try again', () => { setText(wrong, ''); decline.focus(); prepare(); });
   const accept = h('button', { type: 'submit' });
-  const form = h('form', null, fields, progress, wrong, h('div', { class: 'buttons' }, decline, retry, accept));
+  const form = h('form', null, fields, h('div', { class: 'foot' }, progress, wrong, h('div', { class: 'buttons' }, decline, retry, accept)));
   const el = modal(id, title, form);
   let loading = new AbortController();
+  /** @type {Loaded} */
+  let shown = {};
+  /** @type {Set<unknown>} the promises that the user has had time to read */
+  const read = new Set();
+  /** @type {string[]} who is affected if an attempt without a response has made the change */
+  let attempted = [];
 
   /** @param {'loading' | 'unloaded' | 'unsaved' | 'saving' | 'failed'} state */
   function enter(state) {
@@ -107,57 +115,87 @@ export function confirm(app, question, ...kids) {
   }
 
   /** @param {Loaded} content */
-  function show({ body, yes = question.yes, danger = question.danger }) {
-    loaded.replaceChildren(...body.flatMap((kid) => kid || []));
-    setText(accept, yes);
-    accept.className = danger ? 'danger' : 'main';
+  function show(content) {
+    shown = content;
+    for (const [i, parts] of drawEffects(content).entries()) {
+      const next = h('div', null, parts);
+      if (next.textContent !== places[i].textContent) places[i].replaceChildren(...next.childNodes); // keeps the focus and the scroll position
+    }
+    setText(accept, content.yes ?? question.yes);
+    accept.className = content.danger ?? question.danger ? 'danger' : 'main';
   }
 
-  async function prepare() {
+  function markAsRead() { for (const promise of promises(shown)) read.add(promise); }
+
+  /** reload shows the current effects. It returns false if it was superseded, or has closed the dialog. */
+  async function reload() {
     loading.abort();
     loading = new AbortController();
     const { signal } = loading;
-    show({ body: [] });
-    enter(load ? 'loading' : 'unsaved');
-    if (!load) return;
+    const content = await load?.(signal).catch((err) => { if (!signal.aborted) throw err; });
+    if (signal.aborted) return false;
+    if (typeof content === 'string') finish(outcomeOf(content, attempted));
+    else show(content ?? {});
+    return el.open;
+  }
 
+  async function prepare() {
+    show({});
+    enter(load ? 'loading' : 'unsaved');
     try {
-      const content = await load(signal);
-      if (signal.aborted) return;
-      if (typeof content === 'string') {
-        finish(content);
-        return;
-      }
-      show(content);
+      if (!load || !await reload()) return;
+      read.clear();
+      markAsRead();
       enter('unsaved');
     } catch (err) {
-      if (signal.aborted) return;
       enter('unloaded');
       setMessage(wrong, `Could not check what this would change: ${app.explain(err)}`);
     }
+  }
+
+  // A failure here changes nothing, because save loads again.
+  async function follow() {
+    if (accept.disabled) return;
+    markAsRead();
+    await reload().catch((err) => app.explain(err));
   }
 
   /** @param {string} outcome */
   function finish(outcome) {
     close(el);
     report(outcome);
+    app.refresh();
+  }
+
+  /** @param {string} message */
+  function stay(message) {
+    enter('failed');
+    decline.focus();
+    fail(wrong, message);
   }
 
   async function save() {
     setText(wrong, '');
     enter('saving');
-
     try {
-      const result = await run();
-      finish(typeof result === 'string' ? result : result.outcome);
+      if (!await reload()) return;
+      if (!promises(shown).every((promise) => read.has(promise))) {
+        markAsRead();
+        stay(CHANGED);
+        el.scrollTop = 0;
+        return;
+      }
+
+      attempted = affected(shown);
+      const result = await run(shown);
+      finish(outcomeOf(typeof result === 'string' ? result : result.outcome, attempted));
       if (typeof result !== 'string') result.next();
     } catch (err) {
-      enter('failed');
-      decline.focus();
-      setMessage(wrong, `Request failed: ${app.explain(err)}`);
+      stay(`Request failed: ${app.explain(err)}`);
+      if (err instanceof Problem && !err.unanswered) attempted = [];
       if (load && err instanceof Problem && err.status === CONFLICT) prepare();
+      app.refresh(); // a request that failed may still have made its change
     }
-    app.refresh(); // a request that failed may still have made its change
   }
 
   afterwards(el, () => loading.abort());
@@ -167,6 +205,7 @@ export function confirm(app, question, ...kids) {
     if (!accept.disabled) save();
   });
   prepare();
+  if (load) followed(form, PREVIEWS, follow)();
   /** @type {HTMLElement} */ (form.querySelector('input:not([type=checkbox]), select') ?? decline).focus();
   return el;
 }

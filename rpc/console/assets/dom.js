@@ -108,6 +108,12 @@ export function report(text) {
   byId('dismiss').hidden = !text;
 }
 
+/** fail shows an error in its place, and removes the result of the previous action. @param {Element} el @param {string} message */
+export function fail(el, message) {
+  setMessage(el, message);
+  report('');
+}
+
 /** @param {string} title @param {Child | Child[]} tools @param {Child[]} kids */
 export const card = (title, tools, ...kids) => h('section', { class: 'card', 'aria-label': title },
   h('div', { class: 'head' }, h('h2', { text: title }), h('div', { class: 'tools' }, tools)), kids);
@@ -139,7 +145,7 @@ export function showTop(el) {
 /** @param {string} text @param {HTMLElement} control */
 export const labelled = (text, control) => h('label', null, h('span', { text }), control);
 
-/** warning creates the most visible text of a dialog. It is hidden while it is empty. @param {string} [text] */
+/** warning creates a prominent text in a dialog. It is hidden while it is empty. @param {string} [text] */
 export const warning = (text) => h('p', { class: 'warning', role: 'status', text });
 
 /** facts renders labeled values as a definition list and omits the empty ones. @param {Record<string, string | false>} values */

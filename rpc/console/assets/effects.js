@@ -1,25 +1,64 @@
-// Shows the cluster's preview of a change in its confirmation dialog.
-import { h, warning } from './dom.js';
-import { joined, number, plural, sentence } from './format.js';
+// Shows the cluster's preview of a change. Every confirmation dialog has the same order, with what cannot be undone first.
+import { h } from './dom.js';
+import { joined, number, plural, sentence, some } from './format.js';
+/** @import { Child } from './dom.js' */
+
+/**
+ * @typedef {object} Effects what a change would do
+ * @property {(string | false)[]} [final] what cannot be undone
+ * @property {Api.ChangePreview | null} [preview]
+ * @property {(string | false)[]} [warnings]
+ * @property {(string | false | undefined)[]} [notes]
+ * @property {Child[]} [body]
+ */
 
 /** @param {Api.Affected} x */
-const describe = (x) => `${x.booking ? `booking ${x.booking}` : joined(x.user, x.host)}: ${plural(x.seats, 'seat')} of ${x.feature}`;
+const whoIs = (x) => (x.booking ? `booking ${x.booking}` : joined(x.user, x.host));
 
-/** impacts says who is affected now. @param {Api.ChangePreview | null | undefined} preview */
-export function impacts(preview) {
-  return (preview?.impacts ?? []).map(({ outcome, text, count, named }) => h('div', { 'data-outcome': outcome }, warning(sentence(text)),
-    named.length > 0 && h('ul', { class: 'affected', tabindex: '0' }, named.map((x) => h('li', { text: describe(x) })),
-      count > named.length && h('li', { text: `and ${number(count - named.length)} more` }))));
+/** @param {Api.Impact} impact */
+function impactBox({ outcome, text, count, named }) {
+  return h('div', { 'data-outcome': outcome }, h('p', { class: 'warning', text: sentence(text) }),
+    named.length > 0 && h('ul', { class: 'affected', tabindex: '0' }, named.map((x) => h('li', { text: `${whoIs(x)}: ${plural(x.seats, 'seat')} of ${x.feature}` })),
+      count > named.length && h('li', { text: `and ${number(count - named.length)} more` })));
 }
 
-/** @type {Record<string, [string, string]>} the word and the level for each sign that begins a difference */
-const SIGNS = { '- ': ['removed', 'bad'], '+ ': ['added', 'ok'] };
+/** @type {Record<string, [string, string]>} the words and the level for each sign that begins a difference */
+const SIGNS = { '- ': ['no longer', 'bad'], '+ ': ['afterward', 'ok'] };
 
-/** differences lists what differs, or says that nothing does. @param {Api.ChangePreview | null | undefined} preview */
-export function differences(preview) {
-  if (!preview || preview.unchanged) return preview && h('p', { text: 'Nothing differs.' });
-  return h('ul', { class: 'checked', tabindex: '0' }, preview.differences.map((line) => {
+/** differences lists what differs, or says that nothing does. @param {Api.ChangePreview} preview */
+function differences(preview) {
+  if (preview.unchanged) return h('p', { text: 'Nothing differs.' });
+  return h('ul', { class: 'checked differences', tabindex: '0', 'aria-label': 'Differences' }, preview.differences.map((line) => {
     const [word, level] = SIGNS[line.slice(0, 2)] ?? [];
     return h('li', { 'data-level': level }, h('span', { class: 'level', text: word }), h('span', { text: word ? line.slice(2) : line }));
   }));
 }
+
+/** box puts statements of one kind together, so that their number does not make them louder. @param {string} kind @param {Effects['notes']} texts */
+const box = (kind, texts = []) => texts.some(Boolean) && h('div', { class: kind }, texts.map((text) => text && h('p', { text })));
+
+/** drawEffects returns what comes before the dialog's own fields, and what comes after them. @param {Effects} effects @returns {Child[][]} */
+export const drawEffects = ({ final, preview, warnings, notes, body = [] }) => [
+  [box('final', final), ...(preview?.impacts ?? []).map(impactBox), box('warning remarks', warnings), ...body],
+  [box('remarks', notes), preview && differences(preview)],
+];
+
+// A program above the licensed count keeps its seat.
+const hurts = (/** @type {Api.Impact} */ impact) => impact.outcome !== 'above_count';
+
+/**
+ * promises lists what a user agrees to by confirming. It names people instead of leases, and no one in a group that is too large to be
+ * listed. Otherwise a busy site would never have the same preview twice.
+ * @param {Effects} effects
+ */
+export function promises({ final = [], preview }) {
+  const victims = (preview?.impacts ?? []).filter(hurts).flatMap(({ outcome, count, named }) => {
+    if (!named.length) return [`${outcome} ${count}`];
+    return count > named.length ? [`${outcome} many`] : named.map((x) => JSON.stringify([outcome, x.tenant, x.feature, x.user || x.host || x.booking]));
+  });
+  return [...final, preview?.version, ...victims].filter(Boolean);
+}
+
+/** affected says whom a change has affected. @param {Effects} effects */
+export const affected = ({ preview }) => (preview?.impacts ?? []).filter((impact) => impact.outcome !== 'protected')
+  .map(({ text, count, named }) => sentence(named.length ? `${text}: ${some(named.map((x) => whoIs(x) || 'unnamed'), count)}` : text));

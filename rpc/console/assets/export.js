@@ -2,6 +2,7 @@
 import { button, report } from './dom.js';
 import { number } from './format.js';
 import { download } from './csv.js';
+import { query } from './subject.js';
 import { incomplete, notLogged } from './coverage.js';
 /** @import { App } from './app.js' */
 
@@ -27,27 +28,30 @@ export const toLines = (items, fields) => items.map((item) => fields.map((name) 
 
 /**
  * exportButton creates a button that saves all pages of a listing. Leaving the page cancels the export.
- * @template T, F
+ * @template {keyof Api.GET} P
+ * @template T
  * @param {App} app
  * @param {object} listing
  * @param {string} listing.name the name of the file, and of the command that has no row limit
  * @param {NoInfer<(keyof T & string)[]>} listing.fields
- * @param {() => F} listing.filter is called once, so that all pages use the same filter
- * @param {(filter: F, token: string, signal: AbortSignal) => Promise<{items: T[], next_page_token: string, coverage?: Api.Coverage | null}>} listing.page
+ * @param {P} listing.path
+ * @param {() => Api.GET[P]['request']} listing.params is called once, so that all pages have the same rows
+ * @param {(answer: Api.GET[P]['response']) => T[]} listing.items
  */
-export function exportButton(app, { name, fields, filter, page }) {
+export function exportButton(app, { name, fields, path, params, items }) {
   /** @param {AbortSignal} signal */
   async function run(signal) {
-    const asked = filter();
+    const asked = { ...query(path, app.subject), ...params() };
     /** @type {Lines} */
     const lines = [];
     let [token, coverage] = ['', /** @type {Api.Coverage | null | undefined} */ (null)];
     do {
       report(`Exporting… ${lines.length ? `${number(lines.length)} rows` : ''}`);
-      const answer = await page(asked, token, signal);
-      lines.push(...toLines(answer.items, fields));
-      coverage ??= answer.coverage;
-      token = answer.next_page_token;
+      const answer = await app.ask(path, { ...asked, page_token: token }, signal);
+      const page = /** @type {{next_page_token: string, coverage?: Api.Coverage | null}} */ (answer);
+      lines.push(...toLines(items(answer), fields));
+      coverage ??= page.coverage;
+      token = page.next_page_token;
     } while (token && lines.length < MAX_ROWS);
     const cut = `Incomplete: the file has only the first ${number(lines.length)} rows. To export all of them, run: seatkeeper ${name} -o csv`;
     save(name, [fields, ...lines], coverage, token ? cut : undefined);

@@ -35,7 +35,7 @@ export function savedField(app, input, what, save) {
       if (current()) enter('');
     } catch (err) {
       if (current()) enter('failed');
-      const unanswered = err instanceof Problem && (!err.status || err.reason === 'unknown_outcome');
+      const unanswered = err instanceof Problem && err.unanswered;
       report(`${what} ${unanswered ? 'may not have been' : 'was not'} saved: ${app.explain(err)}`);
     }
   }

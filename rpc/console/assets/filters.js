@@ -1,9 +1,6 @@
 // Filter fields above a list. Each field's value is stored in the URL under the field's id.
 import { h, labelled } from './dom.js';
-import { now } from './clock.js';
-import { DAY, QUARTER_HOUR, byName, day, instant } from './format.js';
-
-/** @typedef {{tenant: string, vendor?: string, feature?: string, user?: string, project?: string, from: string, to: string}} Filter */
+import { byName } from './format.js';
 
 export const DEBOUNCE = 250; // milliseconds to wait after the last keystroke
 
@@ -87,50 +84,4 @@ export class Filters {
       f.value = preset || value;
     }
   }
-}
-
-const PERIODS = {
-  1: 'Last 24 hours', 7: 'Last 7 days', 30: 'Last 30 days', 90: 'Last 90 days', 180: 'Last 180 days', 365: 'Last 12 months',
-  month: 'Last month', quarter: 'Last quarter', dates: 'Custom range',
-};
-
-/** daysOf returns the first and the last local date of a time range. @param {{from: string, to: string}} range */
-export const daysOf = ({ from, to }) => [day(Date.parse(from)), day(to ? Date.parse(to) - 1 : now())];
-
-/**
- * bounds returns the start and the end of a period from PERIODS in local time. Every period starts on a quarter hour,
- * because the server keeps summaries of those.
- * @param {string} name @returns {[number, number]}
- */
-function bounds(name) {
-  const today = new Date(now());
-  const [year, month] = [today.getFullYear(), today.getMonth()];
-  const startOf = (/** @type {number} */ m) => new Date(year, m, 1).getTime();
-  const quarter = month - (month % 3);
-  if (name === 'month') return [startOf(month - 1), startOf(month)];
-  if (name === 'quarter') return [startOf(quarter - 3), startOf(quarter)];
-  if (name === '365') return [new Date(year - 1, month, today.getDate()).getTime(), Infinity];
-  return [Math.floor((now() - Number(name) * DAY) / QUARTER_HOUR) * QUARTER_HOUR, Infinity];
-}
-
-/**
- * period creates the fields that select a time range, which is one of PERIODS or a range of local dates.
- * @param {number} preset days
- */
-export function period(preset) {
-  const days = choice('days', PERIODS, String(preset));
-  const [first, last] = ['from', 'to'].map((id) => h('input', { type: 'date', id, max: '9999-12-31' }));
-  const dated = () => days.value === 'dates';
-  return {
-    fields: { Period: days, From: first, To: last },
-    /** params returns the URL parameters that select the same period on another page. @returns {Record<string, string>} */
-    params: () => ({ days: days.value, ...(dated() && { from: first.value, to: last.value }) }),
-    // range returns the selected time range. It also shows or hides the date fields.
-    range() {
-      showField(first, dated());
-      showField(last, dated());
-      const [from, to] = dated() ? [Date.parse(`${first.value || day(now() - preset * DAY)}T00:00`), Date.parse(`${last.value}T24:00`)] : bounds(days.value);
-      return { from: instant(from), to: to < now() || to <= from ? instant(to) : '' }; // the server refuses an inverted range
-    },
-  };
 }

@@ -1,11 +1,11 @@
 // Reloads the parts of the page that the status frames do not keep up to date.
-import { byId } from './dom.js';
 
 // The shortest pauses between two loads of a part, in milliseconds.
+export const PREVIEWS = 3000;
 export const LISTS = 5000;
 export const REPORTS = 15_000;
 
-const REST = 10; // a report pauses for this many times as long as it takes to load, so that it does not occupy a node
+export const REST = 10; // a report or a preview pauses for this many times as long as it takes to load, so that it does not occupy a node
 
 /** @type {WeakMap<Element, () => void>} */
 const parts = new WeakMap();
@@ -25,7 +25,7 @@ export function followed(el, pause, load) {
     running++;
     const result = await load().finally(() => { running--; });
     const end = performance.now();
-    const usual = pause > LISTS ? Math.min(took, end - start) : 0; // one slow response says nothing about the report
+    const usual = pause !== LISTS ? Math.min(took, end - start) : 0; // one slow response says nothing about the report
     took = end - start;
     due = end + (result === false ? LISTS : Math.max(pause, REST * usual));
   }
@@ -36,5 +36,5 @@ export function followed(el, pause, load) {
 }
 
 export function reloadDueParts() {
-  for (const el of byId('main').querySelectorAll('[data-followed]')) parts.get(el)?.();
+  for (const el of document.querySelectorAll('[data-followed]')) parts.get(el)?.();
 }

@@ -35,9 +35,6 @@ export const signedMoney = (n) => (n <= -0.005 ? '\u2212' : '') + money(Math.abs
 /** @param {number} n */
 export const unlessZero = (n) => (n ? number(n) : '');
 
-/** @param {number} n */
-export const signed = (n) => (n ? `${n > 0 ? '+' : '\u2212'}${number(Math.abs(n))}` : '');
-
 /** @param {number} n @param {string} one */
 export const plural = (n, one, many = `${one}s`) => `${number(n)} ${n === 1 ? one : many}`;
 

@@ -1,17 +1,15 @@
 // A heatmap of usage by weekday and hour in local time. It is a table whose cells are shaded by value.
 import { h, card } from './dom.js';
 import { ZONE, decimal, number, two } from './format.js';
-import { get } from './api.js';
 import { choice } from './filters.js';
 import { reader } from './reader.js';
 /** @import { App } from './app.js' */
-/** @import { Filter } from './filters.js' */
 
 const WEEKDAYS = ['Mon', 'Tue', 'Wed', 'Thu', 'Fri', 'Sat', 'Sun'];
 const MEASURES = { mean: 'Average concurrent use', peak: 'Peak concurrent use', denials: 'True denials' };
 
-/** @param {App} app @param {() => Filter} filter */
-export function heatmap(app, filter) {
+/** @param {App} app */
+export function heatmap(app) {
   const measure = choice('measure', MEASURES);
   measure.setAttribute('aria-label', 'Heatmap metric');
   const body = h('tbody');
@@ -35,7 +33,7 @@ export function heatmap(app, filter) {
     const top = cells.find((c) => most && c[field] === most);
     return `${top ? `Highest on ${WEEKDAYS[top.weekday - 1]} at ${two(top.hour)}:00 (${number(most)}).` : 'None in this period.'} Time zone: ${ZONE}.`;
   }
-  const ask = (/** @type {AbortSignal} */ signal) => get('/v1/usage/heatmap', { ...filter(), zone: ZONE }, signal);
+  const ask = (/** @type {AbortSignal} */ signal) => app.ask('/v1/usage/heatmap', { zone: ZONE }, signal);
   const week = reader(app, { call: 'GET /v1/usage/heatmap', ask, draw(answer) { cells = answer.cells; return shade(); } }, grid);
   measure.addEventListener('change', () => week.remark(shade()));
   return { el: card('Weekly pattern', measure, week.el), load: week.load };

@@ -1,10 +1,9 @@
 // License upload. The user drops the vendor's file, reviews the changes and confirms them.
-import { h, setText, setAttr, button, facts } from './dom.js';
-import { dayIn, lastDay, number, plural } from './format.js';
+import { h, setText, setAttr, button, facts, fail } from './dom.js';
+import { dayIn, lastDay, number, plural, sentence } from './format.js';
 import { Problem, post } from './api.js';
 import { Table } from './table.js';
 import { confirm } from './dialog.js';
-import { differences, impacts } from './effects.js';
 /** @import { App } from './app.js' */
 
 const MAX_BYTES = 700 << 10; // the file must fit in a request as base64; the node enforces the exact limit
@@ -38,9 +37,9 @@ function terms(edition) {
 /** @param {Api.EditionChange} c */
 const verdict = (c) => (c.omitted ? 'not renewed: ' : c.loses ? 'fewer: ' : '');
 
-/** describe returns the content of the confirmation. @param {Api.LicenseCheckResponse} check */
+/** describe returns the content of the confirmation. @param {Api.LicenseCheckResponse} check @returns {import('./dialog.js').Loaded} */
 function describe(check) {
-  const { vendor, tenant, customer, issued, features } = /** @type {Api.License} */ (check.license);
+  const { vendor, tenant, customer, issued, features, final, revoked } = /** @type {Api.License} */ (check.license);
   /** @type {Table<Api.EditionChange>} */
   const table = new Table('Changes', [
     { name: 'Feature', text: (c) => c.feature, detail: (c) => [c.variant, c.suite && 'suite'].filter(Boolean).join(', ') },
@@ -53,34 +52,42 @@ function describe(check) {
   table.set(check.changes);
   const later = new Set(features.filter((l) => l.state === 'not_started').map((l) => dayIn(Date.parse(l.start), l.lineage?.tz)));
   const replace = Boolean(check.replaces);
-  const affected = impacts(check.preview);
+  const { preview, warnings, notes } = check;
   return {
-    yes: replace ? 'Replace license' : 'Apply',
-    danger: affected.length + check.warnings.length > 0 || check.changes.some((c) => c.loses),
-    body: [...affected,
+    yes: (revoked && 'Revoke license') || (replace ? 'Replace license' : 'Apply'),
+    danger: final || revoked || Boolean(preview?.impacts.length) || warnings.length > 0 || check.changes.some((c) => c.loses),
+    final: [
+      revoked && 'This file is a revocation. The license no longer provides any seats.',
+      final && 'This file is final. The cluster permanently refuses the files that it replaces or supersedes, so you cannot go back to them.',
+    ],
+    preview,
+    warnings: warnings.map(sentence),
+    notes,
+    body: [check.changes.length > 0 && table.el,
       facts({ Vendor: vendor, Customer: customer, Tenant: tenant, Issued: issued.slice(0, 10), 'Starts later': [...later].sort().join(', '),
-        Replaces: replace && `the file issued ${check.replaces?.issued.slice(0, 10)}` }),
-      h('ul', { class: 'notes' }, check.warnings.map((text) => h('li', { 'data-level': 'warn', text: `Warning: ${text}` })), check.notes.map((text) => h('li', { text }))),
-      check.changes.length ? table.el : differences(check.preview)],
+        Replaces: replace && `the file issued ${check.replaces?.issued.slice(0, 10)}` })],
   };
 }
 
 /** review fails without a dialog if the file is refused. @param {App} app @param {string} file in base64 */
 async function review(app, file) {
   let check = await post('/v1/licenses/check', { file });
-  const { id, vendor, tenant } = /** @type {Api.License} */ (check.license);
+  const { id, vendor, tenant, revoked, final } = /** @type {Api.License} */ (check.license);
   const name = `license ${id} from ${vendor} for tenant ${tenant}`;
-  let loads = 0;
+  const done = `${revoked ? 'Revoked' : 'Applied'} ${name}${final ? '. The file is final' : ''}`;
+  let [loads, sent] = [0, false];
   /** @param {AbortSignal} signal */
   async function load(signal) {
     if (loads++) check = await post('/v1/licenses/check', { file }, signal);
-    return check.preview?.unchanged ? `The ${name} is already installed, so nothing changed` : describe(check);
+    if (!check.preview?.unchanged) return describe(check);
+    return sent ? done : `The ${name} is already ${revoked ? 'revoked' : 'installed'}, so nothing changed`;
   }
   async function run() {
+    sent = true;
     await post('/v1/licenses', { file, replace: Boolean(check.replaces), expected_version: check.preview?.version });
-    return `Applied ${name}`;
+    return done;
   }
-  confirm(app, { id: 'apply', title: `Apply license ${id}?`, yes: 'Apply', load, run });
+  confirm(app, { id: 'apply', title: `${revoked ? 'Revoke' : 'Apply'} license ${id}?`, yes: 'Apply', load, run });
 }
 
 /** @param {App} app */
@@ -109,7 +116,7 @@ export function dropZone(app) {
       refused = file;
       const why = app.explain(err);
       const trust = app.may('POST /v1/trusted-keys') ? '. You can also click “Trust a key…” above.' : '. An admin can also click “Trust a key…” on this page.';
-      setText(wrong, `${file.name} cannot be applied: ${why}${why.includes('seatkeeper license trust') ? trust : ''}`);
+      fail(wrong, `${file.name} cannot be applied: ${why}${why.includes('seatkeeper license trust') ? trust : ''}`);
     }
     checking = false;
     setText(hint, HINT);

@@ -1,5 +1,5 @@
 // The Licenses section lists the installed licenses and highlights those that expire soon.
-import { h, setText, card, facts, button, warning, LOADING } from './dom.js';
+import { h, setText, card, facts, button, LOADING } from './dom.js';
 import { byName, dayIn, howSoon, joined, lastDay, number, plural, sentence, words } from './format.js';
 import { convert, get, post } from './api.js';
 import { saveFile } from './csv.js';
@@ -9,7 +9,7 @@ import { Table, actionColumn } from './table.js';
 import { Filters, choice, matches, offerVendors, searchField } from './filters.js';
 import { reader } from './reader.js';
 import { confirm } from './dialog.js';
-import { differences, impacts } from './effects.js';
+import { selects } from './subject.js';
 import { dropZone } from './license-apply.js';
 import { trustButton } from './license-trust.js';
 /** @import { App, View } from './app.js' */
@@ -35,22 +35,24 @@ function levelOf(status, { tenant, vendor }, line) {
 /** @param {App} app @param {Api.License} license */
 function remove(app, license) {
   const { id, vendor, tenant } = license;
-  const request = { tenant, id, vendor, expected_version: '' };
+  const request = { tenant, id, vendor };
   /** @param {AbortSignal} signal */
   async function load(signal) {
+    if (!(await get('/v1/licenses', request, signal)).licenses.length) return `License ${id} from ${vendor} has been removed`;
     const { preview, warnings } = await post('/v1/licenses/remove/check', request, signal);
-    request.expected_version = preview?.version ?? '';
-    const affected = impacts(preview);
-    return { body: [...affected, ...warnings.map((text) => warning(sentence(text))),
-      !affected.length && h('p', { text: 'No running or waiting program is affected.' }), differences(preview)] };
+    return {
+      preview,
+      warnings: ['All entries of the license are removed, so new checkouts may be denied. To install the license again, you need its file.', ...warnings.map(sentence)],
+      body: [!preview?.impacts.length && h('p', { text: 'No running or waiting program is affected.' })],
+    };
   }
-  async function run() {
-    const { warnings } = await post('/v1/licenses/remove', request);
+  /** @param {import('./dialog.js').Loaded} loaded */
+  async function run({ preview }) {
+    const { warnings } = await post('/v1/licenses/remove', { ...request, expected_version: preview?.version });
     return [`Removed license ${id} from ${vendor}`, ...warnings].join('; ');
   }
   confirm(app, { id: 'remove', title: `Remove license ${id}?`, yes: 'Remove license', danger: true, load, run },
-    facts({ Vendor: vendor, Tenant: multiTenant(app.status, [license]) && tenant }),
-    warning('All entries of the license are removed, so new checkouts may be denied. To install the license again, you need its file.'));
+    facts({ Vendor: vendor, Tenant: multiTenant(app.status, [license]) && tenant }));
 }
 
 /** saveRequest saves the file with which a vendor binds a license to this cluster. @param {App} app */
@@ -74,7 +76,7 @@ const columns = (app) => [
     text: (l) => (l.level && l.state === 'valid' ? `expires ${howSoon(l.expiry, today(app.status))}` : words(l.state)) },
   { name: 'Starts', optional: true, text: (l) => l.start && dayIn(Date.parse(l.start), l.lineage?.tz) },
   { name: 'Serial', kind: 'text', text: (l) => l.serial },
-  { name: 'License', kind: 'name', text: (l) => l.license.id },
+  { name: 'License', kind: 'name', text: (l) => l.license.id, detail: (l) => (l.license.final ? '(final)' : '') },
   { name: 'Vendor', text: (l) => l.license.vendor },
   actionColumn('Remove license…', { shown: () => app.may('POST /v1/licenses/remove'), label: (l) => `Remove license ${l.license.id}`, run: (l) => remove(app, l.license) }),
 ];
@@ -82,11 +84,20 @@ const columns = (app) => [
 /** @param {App} app @returns {View} */
 export function licenses(app) {
   const table = new Table('License entries', columns(app));
+  /** @type {Table<Api.License>} */
+  const revoked = new Table('Revocations', [
+    { name: 'License', text: (l) => l.id, detail: (l) => (l.final ? '(final)' : '') },
+    /** @type {Column<Api.License>} */ (tenantColumn(app)),
+    { name: 'Vendor', text: (l) => l.vendor },
+    { name: 'Revocation issued', text: (l) => l.issued.slice(0, 10) },
+  ]);
+  const revokedCard = card('Revoked licenses', null, revoked.el);
+  revokedCard.hidden = true;
   const count = h('span', { class: 'muted' });
   const search = searchField('filter', 'Filter entries');
   const vendor = choice('vendor', { '': 'All vendors' });
   const filters = new Filters({ 'Filter license entries': search, Vendor: vendor }, () => { app.address(filters.params()); list.load(); });
-  const list = reader(app, { call: 'GET /v1/licenses', ask, draw, outside: [count] }, table.el);
+  const list = reader(app, { call: 'GET /v1/licenses', ask, draw, outside: [count, revokedCard] }, table.el);
   const zone = dropZone(app);
   const requestButton = button('Download license request', () => app.attempt(LOADING, () => saveRequest(app)));
   let ends = '';
@@ -94,17 +105,19 @@ export function licenses(app) {
   /** @param {AbortSignal} signal */
   async function ask(signal) {
     if (app.status.omitted) return { licenses: [], revocations: [] };
-    const answer = await get('/v1/licenses', { tenant: app.tenant }, signal);
+    const answer = await app.ask('/v1/licenses', {}, signal);
     if (!answer.licenses.length) await app.checkServers();
     return answer;
   }
 
   /** @param {Api.LicenseListResponse} answer */
-  function draw({ licenses: installed }) {
+  function draw({ licenses: installed, revocations }) {
     const lines = installed.flatMap((license) => license.features.map((l) => ({ ...l, license, tenant: license.tenant, vendor: license.vendor, level: levelOf(app.status, license, l) })));
-    const matching = lines.filter((l) => (!vendor.value || l.vendor === vendor.value)
+    const matching = lines.filter((l) => selects(app.subject, l)
       && matches(search.value, l.feature, l.version, editionOf(l), l.serial, l.license.id, l.vendor, l.tenant, l.state));
-    offerVendors(vendor, installed);
+    offerVendors(vendor, [...installed, ...revocations]);
+    revoked.set(revocations.filter((l) => selects(app.subject, l) && matches(search.value, l.id, l.vendor, l.tenant)), SHOWN);
+    revokedCard.hidden = revoked.el.hidden;
     table.set(matching.toSorted((a, b) => (a.expiry || 'never').localeCompare(b.expiry || 'never') || byName(a.feature, b.feature)), SHOWN);
     const due = lines.filter((l) => l.level).length;
     setText(count, joined(installed.length && `${number(installed.length)} installed`, due && `${plural(due, 'entry', 'entries')} to renew`));
@@ -113,7 +126,7 @@ export function licenses(app) {
   }
   return {
     parts: [card('Licenses', [count, requestButton, app.may('POST /v1/trusted-keys') && trustButton(app, zone.retry), filters.el],
-      app.may('POST /v1/licenses') && zone.el, list.el)],
+      app.may('POST /v1/licenses') && zone.el, list.el), revokedCard],
     load: list.load,
     show: (params) => filters.restore(params),
     update() {

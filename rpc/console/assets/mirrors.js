@@ -11,17 +11,20 @@ import { reader } from './reader.js';
 const SHOWN = 200;
 
 /**
- * usesOtherServers reports whether a site has a mirror or an imported debug log, as far as the user may know.
- * @param {App} app
+ * otherServers lists the site's mirrors and imported debug logs, as far as the user may know them. A mirror's pools have its servers.
+ * @param {App} app @returns {Promise<{tenant: string, vendor?: string, server?: string}[]>}
  */
-export async function usesOtherServers(app) {
+export async function otherServers(app) {
   const asked = { tenant: app.tenant };
   const [mirrored, logged] = await Promise.all([
     app.may('GET /v1/mirrors') ? get('/v1/mirrors', asked).catch(() => null) : null,
     app.may('GET /v1/debug-logs') ? get('/v1/debug-logs', asked).catch(() => null) : null,
   ]);
-  return Boolean(mirrored?.mirrors.length || logged?.imports.length);
+  return [...mirrored?.mirrors ?? [], ...(logged?.imports ?? []).map(daemonOf)];
 }
+
+/** @param {Api.DebugLogImport} log */
+const daemonOf = ({ tenant, source }) => ({ tenant, vendor: source?.vendor ?? '', server: source?.server || source?.host || '', mirror: source?.mirror ?? '' });
 
 /** @param {Api.MirrorStatus} m */
 function reportState(m) {
@@ -47,7 +50,7 @@ function mirrorList(app) {
     if (!answer.mirrors.length) return 'No third-party license server is mirrored. To add one, see docs/flexnet/mirror.md.';
     return answer.mirrors.some((m) => m.stale) ? 'A mirror without a current report grants no seats. The alarms in Overview say why it has none.' : '';
   }
-  return reader(app, { call: 'GET /v1/mirrors', ask: (signal) => get('/v1/mirrors', { tenant: app.tenant }, signal), draw }, table.el);
+  return reader(app, { call: 'GET /v1/mirrors', ask: (signal) => app.ask('/v1/mirrors', {}, signal), draw }, table.el);
 }
 
 /** @param {Period} p */
@@ -55,8 +58,7 @@ const daemonKey = (p) => JSON.stringify([p.tenant, p.vendor, p.server, p.mirror]
 
 /** periodsOf joins the imports of each vendor daemon that overlap or touch. @param {Api.DebugLogImport[]} imports */
 function periodsOf(imports) {
-  const all = imports.map(({ tenant, source, from_ms: from, to_ms: to, missing }) => (
-    { tenant, vendor: source?.vendor ?? '', server: source?.server || source?.host || '', mirror: source?.mirror ?? '', from: Number(from), to: Number(to), missing }));
+  const all = imports.map((log) => ({ ...daemonOf(log), from: Number(log.from_ms), to: Number(log.to_ms), missing: log.missing }));
   const sorted = all.filter((p) => p.from < p.to).toSorted((a, b) => byName(daemonKey(a), daemonKey(b)) || a.from - b.from);
   return [...grouped(sorted, daemonKey).values()].flatMap((ofDaemon) => {
     /** @type {Period[]} */
@@ -92,7 +94,7 @@ function logList(app) {
     return periods.length ? '' : 'No debug log has been imported. Only a log shows the denials of a third-party server. '
       + 'To import one, someone with the role operator or admin must run: seatkeeper usage import FILE';
   }
-  return reader(app, { call: 'GET /v1/debug-logs', ask: (signal) => get('/v1/debug-logs', { tenant: app.tenant }, signal), draw }, table.el);
+  return reader(app, { call: 'GET /v1/debug-logs', ask: (signal) => app.ask('/v1/debug-logs', {}, signal), draw }, table.el);
 }
 
 /** @param {App} app @returns {View} */

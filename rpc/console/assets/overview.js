@@ -4,6 +4,7 @@ import { byName, joined, nodeName, number, plural } from './format.js';
 import { counted, editionOf, free, grouped, isRetired, multiTenant, productKey } from './pools.js';
 import { featurePage, qualifiers } from './pages.js';
 import { Filters, choice, matches, offerVendors, searchField } from './filters.js';
+import { selects } from './subject.js';
 import { coverageNotice } from './coverage.js';
 import { REPORTS, followed } from './follow.js';
 import { alarmsCard, isAboutNodes, isProblem } from './alarms.js';
@@ -85,7 +86,7 @@ export function overview(app) {
   const curves = new Rows(plots, seriesKey, (/** @type {Api.PoolStatus} */ p) => {
     const whole = p.external ? { ...p, version: 'all versions' } : { ...p, variant: 'all editions' };
     const charted = app.past.isShared(p) ? whole : p;
-    const curve = plot(p.feature, joined(qualifiers(app.status, charted), multiTenant(app.status) && p.tenant), featurePage(app.status, p));
+    const curve = plot(p.feature, joined(qualifiers(app.status, charted), multiTenant(app.status) && p.tenant), featurePage(app, p));
     return { el: curve.el, update: (q) => curve.update(app.past.day(q)) };
   });
   const source = h('span', { class: 'muted' });
@@ -103,7 +104,7 @@ export function overview(app) {
 
   function drawPools() {
     const { pools } = app.status;
-    const matching = pools.filter((p) => (!vendor.value || p.vendor === vendor.value) && matches(query, p.feature, p.version, editionOf(p), p.vendor, p.tenant))
+    const matching = pools.filter((p) => selects(app.subject, p) && matches(query, p.feature, p.version, editionOf(p), p.vendor, p.tenant))
       .toSorted((a, b) => byName(a.tenant, b.tenant) || byName(a.feature, b.feature));
     table.set(matching.toSorted((a, b) => rank(a) - rank(b)), SHOWN);
     offerVendors(vendor, pools);
@@ -123,6 +124,6 @@ export function overview(app) {
     parts: [top.el, look.el, wanted.el, card('Seats', filters.el, table.el, colours, rest), day],
     show(params) { filters.restore(params); table.restore(params); query = search.value; },
     update() { top.update(); look.update(); wanted.update(); drawPools(); },
-    load: followed(top.el, REPORTS, () => Promise.all([wanted.load(), app.checkServers(), app.notes.load(), app.past.recall(app)])),
+    load: followed(top.el, REPORTS, () => Promise.all([wanted.load(), app.notes.load(), app.past.recall(app)])),
   };
 }

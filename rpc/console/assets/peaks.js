@@ -1,15 +1,14 @@
 // Charts of peak concurrent use in a period, with the licensed seats and the true denials.
 import { h, legend, Rows } from './dom.js';
 import { DAY, QUARTER_HOUR, ZONE, day, hour, joined } from './format.js';
-import { get } from './api.js';
 import { now } from './clock.js';
 import { grouped, multiTenant, productKey, sum } from './pools.js';
 import { featurePage, rivalVendor } from './pages.js';
+import { rangeOf } from './subject.js';
 import { blanks, created } from './coverage.js';
 import { reader } from './reader.js';
 import { plot, toPoint } from './chart.js';
 /** @import { App } from './app.js' */
-/** @import { Filter } from './filters.js' */
 /** @typedef {Parameters<ReturnType<typeof plot>['update']>[0] & {first: Api.ConcurrencyPoint}} Curve */
 
 const PLOTS = 8;
@@ -27,19 +26,22 @@ function resolution(width, points) {
   return { unit: least <= 7 * DAY ? 'week' : 'month', zone: ZONE };
 }
 
-/** @param {App} app @param {() => Filter} filter @param {() => Record<string, string>} period the period's URL parameters */
-export function peaks(app, filter, period) {
+/** @param {App} app */
+export function peaks(app) {
   const plots = h('div', { class: 'plots' });
   const noteOf = (/** @type {Curve} */ { first }) => joined(rivalVendor(app.status, first), multiTenant(app.status) && first.tenant);
-  const linkOf = (/** @type {Curve} */ { first }) => featurePage(app.status, first, period());
+  const linkOf = (/** @type {Curve} */ { first }) => featurePage(app, first);
   /** @type {Rows<Curve>} */
   const curves = new Rows(plots, (c) => `${productKey(c.first)} ${noteOf(c)} ${linkOf(c)}`, (c) => plot(c.first.feature, noteOf(c), linkOf(c), { live: false }));
   const key = legend({ curve: 'peak seats in use', total: 'seats licensed', denied: 'true denials', blank: 'no data' });
-  const range = () => ({ from: Date.parse(filter().from), until: Date.parse(filter().to) || now() });
+  function range() {
+    const { from, to } = rangeOf(app.subject);
+    return { from: Date.parse(from), until: Date.parse(to) || now() };
+  }
   /** @param {AbortSignal} signal */
   function ask(signal) {
     const { from, until } = range();
-    return get('/v1/usage/concurrency', { ...filter(), ...resolution(until - from, filter().feature ? 400 : 200) }, signal);
+    return app.ask('/v1/usage/concurrency', resolution(until - from, app.subject.feature ? 400 : 200), signal);
   }
   /** @param {Api.ConcurrencyResponse} answer */
   function draw(answer) {

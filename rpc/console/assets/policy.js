@@ -1,7 +1,6 @@
 // The Policy section shows the rules and groups of one tenant.
 import { h, setText, button, card } from './dom.js';
 import { joined, unlessZero, words } from './format.js';
-import { get } from './api.js';
 import { multiTenant } from './pools.js';
 import { featurePage, userPage } from './pages.js';
 import { Table } from './table.js';
@@ -17,8 +16,8 @@ export function policy(app) {
   /** @type {Table<Api.PolicyRule>} */
   const rules = new Table('Rules', [
     { name: 'Rule', text: (r) => words(r.kind) },
-    { name: 'Feature', kind: 'text', text: features, link: (r) => featurePage(app.status, { ...r, tenant: app.oneTenant }) },
-    { name: 'Applies to', kind: 'text', text: whom, link: (r) => (r.who_type === 'user' && !/[*?]/.test(r.who) ? userPage({ tenant: app.oneTenant, user: r.who }) : '') },
+    { name: 'Feature', kind: 'text', text: features, link: (r) => featurePage(app, { ...r, tenant: app.oneTenant }) },
+    { name: 'Applies to', kind: 'text', text: whom, link: (r) => (r.who_type === 'user' && !/[*?]/.test(r.who) ? userPage(app, { tenant: app.oneTenant, user: r.who }) : '') },
     { name: 'Value', kind: 'text', text: amount },
   ]);
   /** @type {Table<Api.PolicyGroup>} */
@@ -32,7 +31,7 @@ export function policy(app) {
   groupCard.hidden = true;
   const whose = h('span', { class: 'muted' });
   const editor = new PolicyEditor(app);
-  const ask = (/** @type {AbortSignal} */ signal) => get('/v1/policy', { tenant: app.oneTenant }, signal);
+  const ask = (/** @type {AbortSignal} */ signal) => app.ask('/v1/policy', {}, signal);
   const list = reader(app, { call: 'GET /v1/policy', ask, draw, outside: [whose, groupCard] }, rules.el);
 
   /** @param {Api.PolicyGetResponse} answer */

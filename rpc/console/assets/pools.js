@@ -16,9 +16,9 @@ export const levelOf = (severity) => LEVELS[severity] ?? '';
 /** isRetired reports whether the node that serves this page has been retired. Only that node raises the alarm. @param {Api.StatusResponse} status */
 export const isRetired = (status) => status.active_alarms.some((a) => a.kind === 'retired');
 
-/** @param {{tenant: string, feature: string}} p */
+/** @param {{tenant?: string, feature?: string}} p */
 export const featureKey = (p) => `${p.tenant}/${p.feature}`;
-/** productKey keeps apart the features of two vendors that have the same name. @param {{tenant: string, vendor: string, feature: string}} p */
+/** productKey keeps apart the features of two vendors that have the same name. @param {{tenant?: string, vendor?: string, feature?: string}} p */
 export const productKey = (p) => `${p.vendor}/${featureKey(p)}`;
 /** @param {{tenant: string, vendor: string, feature: string, version: string}} p */
 export const versionKey = (p) => `${productKey(p)} ${p.version}`;

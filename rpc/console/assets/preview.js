@@ -6,6 +6,7 @@ import { now } from './clock.js';
 import { editionOf, unpaid } from './pools.js';
 import { labelOf, rivalVendor } from './pages.js';
 import { choice, offerVendors, setOptions, showField } from './filters.js';
+import { selects } from './subject.js';
 import { holders } from './leases.js';
 import { watcher } from './watch.js';
 import { denialAdvice, denialCause } from './reasons.js';
@@ -28,9 +29,9 @@ function waitCommand({ tenant, feature, version, variant, vendor, count, project
 
 /** seatHolders lists the leases that keep a request from its seats, including those that use up its license tokens or suite seats. @param {App} app @param {Wish} wish */
 function seatHolders(app, { tenant, feature, vendor, variant }) {
-  const pools = app.status.pools.filter((p) => p.tenant === tenant && p.feature === feature && (!vendor || p.vendor === vendor) && (!variant || editionOf(p) === variant));
+  const pools = app.status.pools.filter((p) => selects({ tenant, vendor, feature }, p) && (!variant || editionOf(p) === variant));
   const payer = pools.every(unpaid) && pools[0]?.draw?.feature;
-  return holders(app, { tenant, vendor, feature: payer || feature, include_drawn: true }, () => true, payer ? '' : variant);
+  return holders(app, () => true, { tenant, vendor, feature: payer || feature }, payer ? '' : variant);
 }
 
 /** explanation gives an end user advice instead of the server's message, unless only that message has the cause. @param {App} app @param {Api.PreviewItem} item */
@@ -68,7 +69,7 @@ export function preview(app, subject) {
 
   /** offer fills the menus. It keeps a choice that no pool has, so that the check repeats the denied request. */
   function offer(chosen = feature.value, variant = edition.value, issuer = vendor.value) {
-    const pools = app.status.pools.filter((p) => p.tenant === subject.tenant);
+    const pools = app.status.pools.filter((p) => selects(subject, p));
     const ofFeature = pools.filter((p) => p.feature === chosen);
     setOptions(feature, pools.map((p) => p.feature), chosen);
     setOptions(edition, ofFeature.map(editionOf), variant);

@@ -1,13 +1,13 @@
 // The Queue section shows the wait queue and the seats booked for jobs.
 import { h, card, facts, warning } from './dom.js';
 import { UNKNOWN, joined, number, span, unlessZero, when } from './format.js';
-import { call, get, post } from './api.js';
+import { Problem, call, get, post } from './api.js';
 import { multiTenant, serverName, tenantColumn } from './pools.js';
-import { featurePage, userColumn } from './pages.js';
+import { featurePage, rivalVendor, userColumn } from './pages.js';
 import { Table, actionColumn } from './table.js';
 import { reader } from './reader.js';
 import { confirm } from './dialog.js';
-import { sameUser } from './names.js';
+import { selects } from './subject.js';
 /** @import { App, View } from './app.js' */
 /** @import { Column } from './table.js' */
 
@@ -23,6 +23,12 @@ function itemText({ feature, version, count = 1, variant, accept }) {
 /** @param {{items: Item[]}} asked */
 export const itemsText = (asked) => asked.items.map(itemText).join(', ');
 
+/** vendorOf returns the only vendor that an item accepts, or ''. The ID of a key begins with its vendor's name. @param {Item} item */
+function vendorOf({ accept }) {
+  const [only = '', other] = new Set(accept?.vendors.map((key) => key.split('+')[0]));
+  return other ? '' : only;
+}
+
 /** itemsColumn shows the features of a request, each with a link to its page. @param {App} app */
 const itemsColumn = (app) => ({
   name: 'Feature',
@@ -30,8 +36,11 @@ const itemsColumn = (app) => ({
     const el = h('span');
     /** @param {{tenant: string, items: Item[]}} asked */
     function update({ tenant, items: list }) {
-      if (el.textContent === itemsText({ items: list })) return;
-      el.replaceChildren(...list.flatMap((x, i) => [i ? ', ' : '', h('a', { text: itemText(x), href: featurePage(app.status, { tenant, feature: x.feature }) })]));
+      const next = h('span', null, list.flatMap((x, i) => {
+        const product = { tenant, vendor: vendorOf(x), feature: x.feature };
+        return [i ? ', ' : '', h('a', { text: joined(itemText(x), rivalVendor(app.status, product)), href: featurePage(app, product) })];
+      }));
+      if (!next.isEqualNode(el)) el.replaceChildren(...next.childNodes);
     }
     return { el, update };
   },
@@ -47,23 +56,18 @@ function externalWaiters({ tenant, mirror, key, waiters: list }) {
   const server = serverName({ mirror, server: key?.server ?? '' });
   return list.map(({ user, host, version, count }, i) => /** @type {Waiter} */ ({
     ticket: JSON.stringify([tenant, mirror, key, i]), tenant, server, user, host, position: i + 1, priority: 0, books: '', booking: '',
-    items: [{ feature: key?.feature ?? '', version, count }],
+    items: [{ feature: key?.feature ?? '', version, count, accept: { vendors: [key?.vendor ?? ''] } }],
   }));
 }
 
-/**
- * waiters lists the requests in the queue.
- * @param {App} app @param {string} tenant
- * @param {(place: Api.QueuePlace) => boolean} [wanted] selects among the requests on the API's largest page
- * @param {string} [user] selects the requests of one user
- */
-export function waiters(app, tenant, wanted, user) {
+/** waiters lists the requests in the queue. @param {App} app */
+export function waiters(app) {
   /** @type {Table<Waiter>} */
   const table = new Table('Queue', [
     /** @type {Column<Waiter>} */ (itemsColumn(app)),
     tenantColumn(app),
     { name: 'Position', text: (p) => number(p.position) },
-    userColumn,
+    userColumn(app),
     { name: 'Host', kind: 'name', text: (p) => p.host },
     { name: 'Server', under: true, optional: true, text: (p) => p.server ?? '' },
     { name: 'Job', under: true, optional: true, text: (p) => p.label || p.books || p.booking },
@@ -77,21 +81,20 @@ export function waiters(app, tenant, wanted, user) {
   ], { key: (p) => p.ticket });
   /** @param {Api.QueueListResponse} answer */
   function draw(answer) {
-    const all = [...answer.places, ...(answer.external ?? []).flatMap(externalWaiters).filter((w) => !user || sameUser(w.user, user))];
-    const places = wanted ? all.filter(wanted) : all;
+    const places = [...answer.places, ...(answer.external ?? []).flatMap(externalWaiters).filter((w) => selects(app.subject, w))];
     table.set(places, MAX_ROWS);
     if (answer.next_page_token || places.length > MAX_ROWS) return 'More requests are queued. To see all, run: seatkeeper queue';
     if (app.onlyOwn) return places.length ? 'Only your own requests are shown.' : 'You have no request in the queue.';
     if (places.length) return '';
-    return wanted || user ? 'No requests are waiting.' : 'The queue is empty.';
+    return app.subject.feature || app.subject.user ? 'No requests are waiting.' : 'The queue is empty.';
   }
   /** @param {AbortSignal} signal */
   async function ask(signal) {
-    const query = { tenant, limit: wanted || user ? 0 : MAX_ROWS, stale: app.frame.stale };
-    const answer = await get('/v1/queue', { ...query, user }, signal);
-    if (!user || app.onlyOwn || !app.status.pools.some((p) => p.external)) return answer;
-    // Only the whole listing has the queues of third-party servers.
-    return { ...answer, external: (await get('/v1/queue', query, signal)).external };
+    const params = { include_drawn: true, limit: MAX_ROWS, stale: app.frame.stale };
+    const answer = await app.ask('/v1/queue', params, signal);
+    if (!app.subject.user || app.onlyOwn || !app.status.pools.some((p) => p.external)) return answer;
+    // Only the listing of all users has the queues of third-party servers.
+    return { ...answer, external: (await app.ask('/v1/queue', { ...params, user: '', limit: 0 }, signal)).external };
   }
   return reader(app, { call: 'GET /v1/queue', ask, draw }, table.el);
 }
@@ -102,7 +105,8 @@ export function waiters(app, tenant, wanted, user) {
  */
 function cancel(app, b, seats, effect) {
   async function run() {
-    await call('DELETE', `/v1/bookings/${encodeURIComponent(b.id)}`, { tenant: b.tenant });
+    await call('DELETE', `/v1/bookings/${encodeURIComponent(b.id)}`, { tenant: b.tenant })
+      .catch((err) => { if (!(err instanceof Problem && err.reason === 'booking_unknown')) throw err; });
     return `Canceled booking ${b.id}`;
   }
   confirm(app, { id: 'cancel', title: 'Cancel this booking?', yes: 'Cancel booking', no: 'Keep booking', danger: true, run },
@@ -124,7 +128,7 @@ function cancelWaiting(app, p) {
 function cancelRequest(app, p) {
   async function run() {
     // Handles are reused, so the request must still be the one that the dialog shows.
-    const { places, next_page_token: more } = await get('/v1/queue', { tenant: p.tenant });
+    const { places, next_page_token: more } = await get('/v1/queue', { tenant: p.tenant, user: p.user, feature: p.items[0].feature });
     if (!more && !places.some((x) => x.ticket === p.ticket)) return 'The request is no longer waiting';
     await post('/v1/queue/cancel', { tenant: p.tenant, handle: p.handle });
     return `Canceled the request of ${p.user} for ${itemsText(p)}`;
@@ -134,15 +138,15 @@ function cancelRequest(app, p) {
     warning('The request loses its place in the queue.'));
 }
 
-/** @param {App} app @param {{tenant: string, vendor?: string, feature?: string}} subject */
-export function bookings(app, subject) {
+/** @param {App} app */
+export function bookings(app) {
   /** @type {Table<Api.Booking>} */
   const table = new Table('Bookings', [
     /** @type {Column<Api.Booking>} */ (itemsColumn(app)),
     tenantColumn(app),
     { name: 'Job', kind: 'name', text: (b) => b.label || b.id },
     { name: 'Checked out', text: taken },
-    { ...userColumn, optional: true },
+    { ...userColumn(app), optional: true },
     { name: 'Host', kind: 'name', optional: true, text: (b) => b.host || b.job?.host || '' },
     { name: 'Project', kind: 'name', optional: true, text: (b) => b.project || b.job?.project || '' },
     { name: 'Booked by', kind: 'name', optional: true, text: (b) => b.by },
@@ -155,12 +159,12 @@ export function bookings(app, subject) {
     table.set(answer.bookings.map((b) => ({ ...b, user: b.user || b.job?.user || '' })));
     return answer.bookings.length ? answer.next_page_token && 'There are more bookings. To see all, run: seatkeeper booking list' : 'No bookings.';
   }
-  const ask = (/** @type {AbortSignal} */ signal) => get('/v1/bookings', { ...subject, limit: MAX_ROWS, stale: app.frame.stale }, signal);
+  const ask = (/** @type {AbortSignal} */ signal) => app.ask('/v1/bookings', { limit: MAX_ROWS, stale: app.frame.stale }, signal);
   return reader(app, { call: 'GET /v1/bookings', ask, draw }, table.el);
 }
 
 /** @param {App} app @returns {View} */
 export function queue(app) {
-  const [waiting, booked] = [waiters(app, app.tenant), bookings(app, { tenant: app.tenant })];
+  const [waiting, booked] = [waiters(app), bookings(app)];
   return { parts: [card('Queue', null, waiting.el), card('Bookings', null, booked.el)], load() { waiting.load(); booked.load(); } };
 }

@@ -4,7 +4,7 @@ import { h, setMessage, setAttr, LOADING } from './dom.js';
 import { minute } from './format.js';
 import { REPORT } from './api.js';
 import { now } from './clock.js';
-import { coverageNotice, lacking } from './coverage.js';
+import { coverageNotice } from './coverage.js';
 import { LISTS, REPORTS, followed } from './follow.js';
 /** @import { App } from './app.js' */
 
@@ -67,7 +67,7 @@ export function reader(app, { call, ask, draw, outside = [] }, ...parts) {
     if (focused instanceof HTMLElement && document.activeElement === document.body) focused.focus({ preventScroll: true });
     focused = undefined;
     const { coverage } = /** @type {{coverage?: Api.Coverage}} */ (answer);
-    covered.set(app.isClient && coverage ? { ...coverage, gaps: lacking(coverage), external_gaps: [] } : coverage); // debug logs mean nothing to an end user
+    covered.set(coverage);
     const message = draw(answer);
     if (!signal.aborted) remark(message); // draw may have started to load another page
     return true;

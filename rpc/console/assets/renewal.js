@@ -1,21 +1,25 @@
 // The Renewal section compares each licensed pool with its use, and shows what the pools cost.
 import { h, setText, setAttr, button, card, tile } from './dom.js';
 import { UNKNOWN, ZONE, day, decimal, instant, joined, lastDay, money, number, plural, signedMoney } from './format.js';
-import { Problem, get } from './api.js';
+import { Problem } from './api.js';
 import { grouped, levelOf, multiTenant, sum, versionKey } from './pools.js';
 import { featurePage, poolsOf } from './pages.js';
 import { Table } from './table.js';
-import { Filters, choice, daysOf, period, searchField, setOptions, showField } from './filters.js';
+import { Filters, choice, searchField, setOptions, showField } from './filters.js';
+import { daysOf } from './subject.js';
+import { periodFields } from './subject-fields.js';
+import { REST } from './follow.js';
 import { reader } from './reader.js';
 import { save } from './export.js';
 import { renewalLines } from './renewal-csv.js';
 import { COST_BY, costs } from './costs.js';
-import { namedBox, priceCell } from './price-field.js';
+import { namedBox, priceCell, sharedPrices } from './price-field.js';
 /** @import { App, View } from './app.js' */
 /** @import { Column } from './table.js' */
 /** @typedef {Api.RenewalPool} Pool */
 
 const SHOWN = 500;
+const RECOMPUTE = 5 * 60_000; // unless a license, policy or price has changed
 const MIN_DAYS = 21; // of data for a recommendation
 const VIEWS = { '': 'Main columns', columns: 'All columns', features: 'All columns and features' };
 // DETAILS has the sort keys of the columns that are shown only on request.
@@ -99,15 +103,21 @@ function expiry(app, p, unknown, removed) {
 }
 
 /**
- * @param {App} app @param {() => Api.RenewalResponse} shown @param {() => Record<string, string>} dates
+ * @param {App} app @param {() => Api.RenewalResponse} shown
+ * @param {ReturnType<typeof sharedPrices>} shared
  * @param {() => boolean} detailed reports whether all columns are requested
  * @returns {Column<Pool>[]}
  */
-function columns(app, shown, dates, detailed) {
+function columns(app, shown, shared, detailed) {
   const expires = (/** @type {Pool} */ p) => expiry(app, p, UNKNOWN, 'no license');
   const seats = (/** @type {Pool} */ p) => (p.seats_unknown ? UNKNOWN : number(p.seats));
+  /** page names the server only if the feature is on several. @param {Pool} p */
+  function page(p) {
+    const rival = p.server && shown().pools.some((q) => q.feature === p.feature && q.tenant === p.tenant && q.server !== p.server);
+    return featurePage(app, { ...p, feature: p.features[0] ?? p.feature, server: rival ? p.server : '' });
+  }
   return [
-    { name: 'Feature', by: 'feature', value: (p) => `${p.feature} ${p.version}`, text: (p) => p.feature, link: (p) => featurePage(app.status, { ...p, feature: p.features[0] ?? p.feature }, dates()),
+    { name: 'Feature', by: 'feature', value: (p) => `${p.feature} ${p.version}`, text: (p) => p.feature, link: page,
       detail: (p) => joined(p.version, p.variant, p.vendor, p.server, multiTenant(app.status, [p]) && p.tenant) },
     { name: 'Seats', kind: 'num strong', by: 'seats', value: (p) => (p.uncounted ? Infinity : p.seats), text: (p) => (p.uncounted ? 'uncounted' : seats(p)),
       detail: (p) => (p.packaged_seats ? `+ ${number(p.packaged_seats)} in packages` : '') },
@@ -120,7 +130,7 @@ function columns(app, shown, dates, detailed) {
     { name: 'Named seats', shown: (pools) => detailed() && pools.some((p) => p.product),
       ...(app.may('POST /v1/prices') ? { make: () => namedBox(app) } : { text: (p) => (p.product?.named ? 'yes' : '') }) },
     { name: 'Price per seat', kind: 'num', by: 'price', value: (p) => p.price ?? -1,
-      ...(app.may('POST /v1/prices') ? { make: () => priceCell(app) } : { text: (p) => (p.price === undefined ? '' : money(p.price)) }) },
+      ...(app.may('POST /v1/prices') ? { make: () => priceCell(app, shared) } : { text: (p) => (p.price === undefined ? '' : money(p.price)) }) },
     { name: 'Annual cost', kind: 'num', by: 'cost', value: (p) => p.annual_cost ?? -1, text: (p) => (p.annual_cost === undefined ? '' : money(p.annual_cost)) },
     { name: 'Annual saving', kind: 'num strong', by: 'saving', value: (p) => p.annual_saving ?? 0, shown: (pools) => pools.some((p) => p.recommended !== undefined),
       text: (p) => (p.annual_saving === undefined ? '' : signedMoney(p.annual_saving)), level: (p) => Number(p.annual_saving) > 0 && 'ok' },
@@ -168,13 +178,12 @@ function totals() {
 
 /** @param {App} app @returns {View} */
 export function renewal(app) {
-  const days = period(365);
   const vendor = choice('vendor', { '': 'All vendors' });
   const view = choice('show', VIEWS);
   const by = choice('cost', COST_BY, 'group');
   const users = searchField('exclude', 'e.g. ci, build');
   const [first, last] = ['exclude-from', 'exclude-to'].map((id) => h('input', { type: 'date', id, max: '9999-12-31' }));
-  const fields = { ...days.fields, Vendor: vendor, Show: view, 'Divide cost by': by, 'Exclude users': users, 'Exclude days from': first, 'Exclude days to': last };
+  const fields = { ...periodFields('renewal'), Vendor: vendor, Show: view, 'Divide cost by': by, 'Exclude users': users, 'Exclude days from': first, 'Exclude days to': last };
   /** @type {Set<string>} */
   const reported = new Set(); // a vendor that only a debug log has is not in the status
   const filters = new Filters(fields, () => { remember(); list.load(); });
@@ -182,7 +191,10 @@ export function renewal(app) {
   let shown;
   /** @type {Map<string, number>} by row; it is kept while the table has the focus, so that entering a price moves no row */
   let stakes = new Map();
-  const table = new Table('Pools', columns(app, () => shown, days.params, () => Boolean(view.value)), { key: rowKey, sorted() { remember(); table.set(rows(), SHOWN); } });
+  /** @type {{request: string, visit: AbortSignal, until: number, answer: Api.RenewalResponse} | undefined} */
+  let computed;
+  const shared = sharedPrices();
+  const table = new Table('Pools', columns(app, () => shown, shared, () => Boolean(view.value)), { key: rowKey, sorted() { remember(); drawRows(); } });
   table.el.classList.add('dense');
   const [summary, divided, notes] = [totals(), costs(app), h('ul', { class: 'notes' })];
   const dates = h('span', { class: 'muted' });
@@ -215,12 +227,25 @@ export function renewal(app) {
     showField(last, Boolean(first.value));
     for (const field of [first, last]) setAttr(field, 'data-none', !field.value); // an empty field is not printed
     if (from >= to) throw new Problem(400, { message: 'the excluded days end before they start; correct “Exclude days to”' });
-    const request = { tenant: app.tenant, vendor: vendor.value, cost_by: whole ? by.value : '', zone: ZONE, ...days.range(), ...excluded, report_progress: true };
+    const params = { cost_by: whole ? by.value : '', zone: ZONE, ...excluded, report_progress: true };
+    const [request, visit, start] = [JSON.stringify([app.subject, params]), app.leaving, performance.now()];
+    const kept = computed?.request === request && computed.visit === visit && start < computed.until ? computed.answer : undefined;
     for (;;) {
-      const answer = await get('/v1/usage/renewal', request, signal);
-      if (answer.progress === undefined) return answer;
+      const answer = await app.ask('/v1/usage/renewal', { ...params, unless_settings_version: kept?.settings_version }, signal);
+      if (kept?.settings_version && answer.settings_version === kept.settings_version) return kept;
+      if (answer.progress === undefined) {
+        computed = { request, visit, answer, until: start + Math.max(RECOMPUTE, REST * (performance.now() - start)) };
+        return answer;
+      }
       list.remark(`Computing the need under the current reservations: ${Math.round(100 * answer.progress)}%`);
     }
+  }
+
+  function drawRows() {
+    const listed = rows();
+    shared.set(table.ordered(listed).slice(0, SHOWN));
+    table.set(listed, SHOWN);
+    return listed;
   }
 
   function offerVendors() { setOptions(vendor, [...app.status.pools.map((p) => p.vendor), ...reported]); }
@@ -230,8 +255,7 @@ export function renewal(app) {
     shown = answer;
     if (!table.el.contains(document.activeElement)) stakes = new Map(answer.pools.map((p) => [rowKey(p), stake(p)]));
     summary.set(answer);
-    const listed = rows();
-    table.set(listed, SHOWN);
+    const listed = drawRows();
     divided.set(answer, by.value);
     for (const p of answer.pools) reported.add(p.vendor);
     offerVendors();

@@ -78,7 +78,7 @@ function columns(app, charted) {
     { ...featureColumn(app), by: 'feature', value: (p) => labelOf(app.status, p) },
     { ...tenantColumn(app), ...(!charted && { shown: () => false }) },
     { name: 'Server', under: true, optional: true, text: (p) => (p.external ? p.external.server || `via ${p.external.mirror}` : ''), detail: staleness, level: (p) => (p.external?.stale ? 'warn' : '') },
-    { name: 'Paid with', under: true, optional: true, text: payment, link: (p) => (p.draw ? featurePage(app.status, { ...p, feature: p.draw.feature }) : '') },
+    { name: 'Paid with', under: true, optional: true, text: payment, link: (p) => (p.draw ? featurePage(app, { ...p, feature: p.draw.feature }) : '') },
     { name: 'Utilization', kind: 'wide', by: 'use', value: fullness, make: bar },
     { name: 'In use', kind: 'num stacked', by: 'seats', value: (p) => p.in_use, text: (p) => number(p.in_use) + (p.uncounted ? ', uncounted' : ` of ${number(p.total)}`),
       detail: (p) => (p.terms?.named_users ? 'named users' : '') },

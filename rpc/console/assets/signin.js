@@ -40,6 +40,7 @@ token.onChange(() => location.reload());
 export async function signOut() {
   const revoked = post('/v1/signout', {}); // sent before the access token is cleared
   token.set('');
+  sessionStorage.clear(); // the next person must not find the edits of a policy
   await revoked.catch(() => {}); // without a leader, the access token stays valid until it expires, but this browser has deleted it
   location.reload();
 }

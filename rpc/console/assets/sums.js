@@ -1,16 +1,14 @@
 // A table of the seat hours, peaks and denials in a period, for each feature, user or other grouping.
 import { h, setText, button } from './dom.js';
 import { decimal, joined, number, percent } from './format.js';
-import { get } from './api.js';
 import { sum, tenantColumn } from './pools.js';
 import { featurePage, userPage } from './pages.js';
 import { Table } from './table.js';
-import { daysOf } from './filters.js';
+import { daysOf, rangeOf } from './subject.js';
 import { reader } from './reader.js';
 import { save } from './export.js';
 import { meter } from './chart.js';
 /** @import { App } from './app.js' */
-/** @import { Filter } from './filters.js' */
 
 /** @type {Record<string, string>} */
 export const GROUPINGS = { feature: 'Feature', version: 'Version', user: 'User', group: 'Group', project: 'Project', host: 'Host', host_group: 'Host group' };
@@ -21,15 +19,13 @@ const seatHours = (s) => s.charged_seconds / 3600;
 /**
  * @param {App} app
  * @param {object} source
- * @param {() => Filter} source.filter
  * @param {() => string} source.grouping a key of GROUPINGS, followed by "-all" for one row over all features
- * @param {() => Record<string, string>} source.period the period's URL parameters
  * @param {number} source.most the number of rows to show
  * @param {boolean} [source.brief] omits the columns that the page's heading already gives
  * @param {() => void} [source.sorted]
  * @param {(row: Api.UsageSum) => boolean} [source.wanted] selects the rows to show; call redraw when the selection changes
  */
-export function sums(app, { filter, grouping, period, most, brief, sorted, wanted = () => true }) {
+export function sums(app, { grouping, most, brief, sorted, wanted = () => true }) {
   /** @type {Api.UsageSum[]} */
   let rows = [];
   /** @type {Api.Coverage | null} */
@@ -39,19 +35,19 @@ export function sums(app, { filter, grouping, period, most, brief, sorted, wante
   let by = '';
   let whole = 0;
   // A token pool or suite has a row, and so do the features that it pays for. The total counts that time only once.
-  const counted = (/** @type {Api.UsageSum} */ s) => seatHours(s) - (filter().feature ? 0 : s.drawn_seconds / 3600);
+  const counted = (/** @type {Api.UsageSum} */ s) => seatHours(s) - (app.subject.feature ? 0 : s.drawn_seconds / 3600);
   const share = (/** @type {Api.UsageSum} */ s) => counted(s) / whole || 0;
   /** denied marks a count that lacks the denials of a third-party server. @param {Api.UsageSum} s @param {number} n */
   const denied = (s, n) => (coverage?.external_gaps?.some((g) => !s.vendor || g.vendor === s.vendor) ? '≥ ' : '') + number(n);
-  const oneFeature = () => Boolean(brief && filter().feature);
+  const oneFeature = () => Boolean(brief && app.subject.feature);
   /** @type {Table<Api.UsageSum>} */
   const table = new Table(`Usage by ${GROUPINGS[grouping().split('-')[0]].toLowerCase()}`, [
     ...Object.entries(GROUPINGS).slice(1).map(([key, name]) => {
       const text = (/** @type {Api.UsageSum} */ s) => s.key || `no ${name.toLowerCase()}`;
-      const link = key === 'user' ? (/** @type {Api.UsageSum} */ s) => userPage({ tenant: s.tenant, user: s.key }, period()) : undefined;
+      const link = key === 'user' ? (/** @type {Api.UsageSum} */ s) => userPage(app, { tenant: s.tenant, user: s.key }) : undefined;
       return { name, text, link, value: text, by: key, shown: () => by === key };
     }),
-    { name: 'Feature', text: (s) => s.feature, link: (s) => featurePage(app.status, s, period()), by: 'feature', value: (s) => s.feature,
+    { name: 'Feature', text: (s) => s.feature, link: (s) => featurePage(app, s), by: 'feature', value: (s) => s.feature,
       shown: (all) => !oneFeature() && all.some((s) => s.feature) },
     { name: 'Vendor', by: 'vendor', value: (s) => s.vendor, text: (s) => s.vendor, shown: (all) => new Set(all.map((s) => s.vendor).filter(Boolean)).size > 1 },
     { ...tenantColumn(app), ...(brief && { shown: () => false }) },
@@ -66,7 +62,7 @@ export function sums(app, { filter, grouping, period, most, brief, sorted, wante
   const csv = button('Download CSV', () => {
     const keyed = (/** @type {string} */ key) => (by === 'feature' ? [] : [key]);
     const hours = (/** @type {number} */ seconds) => Number((seconds / 3600).toFixed(3));
-    save(`usage-by-${by}-${daysOf(filter()).join('-to-')}`, [
+    save(`usage-by-${by}-${daysOf(rangeOf(app.subject)).join('-to-')}`, [
       [...keyed(by), 'feature', 'tenant', 'seat_hours', 'peak', 'checkouts', 'true_denials', 'vendor', 'denied_attempts', 'drawn_hours'],
       ...table.ordered(rows).map((s) => [...keyed(s.key), s.feature, s.tenant, hours(s.charged_seconds), s.peak, s.checkouts, s.denials,
         s.vendor, s.denied_attempts, hours(s.drawn_seconds)])], coverage);
@@ -81,7 +77,7 @@ export function sums(app, { filter, grouping, period, most, brief, sorted, wante
     whole = sum(answer.sums, counted);
     table.set(rows, most);
     csv.hidden = !rows.length;
-    setText(total, brief ? '' : joined(daysOf(filter()).join(' to '), rows.length && `${decimal(sum(rows, counted))} seat hours`));
+    setText(total, brief ? '' : joined(daysOf(rangeOf(app.subject)).join(' to '), rows.length && `${decimal(sum(rows, counted))} seat hours`));
     return [
       !rows.length && 'No results for this period.',
       rows.length > most && `${number(rows.length - most)} more in the CSV file.`,
@@ -94,7 +90,7 @@ export function sums(app, { filter, grouping, period, most, brief, sorted, wante
   function ask(signal) {
     const [key, all] = grouping().split('-');
     // Sums across features leave out the time that a token pool paid for, which is wrong if that pool is selected.
-    return get('/v1/usage/sums', { ...filter(), by: key, across_features: Boolean(all) && !filter().feature }, signal);
+    return app.ask('/v1/usage/sums', { by: key, across_features: Boolean(all) && !app.subject.feature }, signal);
   }
   const list = reader(app, { call: 'GET /v1/usage/sums', ask, draw, outside: [total, csv] }, table.el);
   return { table, tools: [total, csv], ...list, redraw() { if (loaded && !total.dataset.stale) list.remark(draw(loaded)); } };

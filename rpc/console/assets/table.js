@@ -24,11 +24,10 @@ import { asText } from './csv.js';
 
 const LONG_NAME = 16; // characters
 
-/** @template T @param {Column<T>} column @param {number} index @returns {Part<T>} */
-function cell(column, index) {
+/** @template T @param {Column<T>} column @param {number} index @param {Part<T>} [part] custom content @returns {Part<T>} */
+function cell(column, index, part) {
   const el = column.under ? h('small') : h('td', { class: index ? column.kind : 'first' });
   el.dataset.label = index ? column.name : '';
-  const part = column.make?.();
   if (part) {
     el.append(part.el);
     return { el, update: part.update };
@@ -52,10 +51,11 @@ function cell(column, index) {
   };
 }
 
-/** tableRow puts cells into a row, and the values without a column of their own into the first cell. @param {Element[]} parts */
-function tableRow(parts) {
+/** fillRow puts cells into a row, and the values without a column of their own into the first cell. @param {Element} tr @param {Element[]} parts */
+function fillRow(tr, parts) {
   parts[0].append(...parts.filter((el) => el.matches('small')));
-  return h('tr', null, parts.filter((el) => !el.matches('small')));
+  tr.replaceChildren(...parts.filter((el) => !el.matches('small')));
+  return tr;
 }
 
 /** @template T */
@@ -64,8 +64,6 @@ export class Table {
   turned = false;
   /** @type {Map<Column<T>, HTMLElement>} */
   heads = new Map();
-  /** @type {Rows<T> | undefined} */
-  rows;
 
   /**
    * @param {string} label @param {Column<T>[]} columns
@@ -73,7 +71,7 @@ export class Table {
    */
   constructor(label, columns, { key = (_, i) => String(i), sorted } = {}) {
     this.columns = columns;
-    this.key = key;
+    this.rows = new Rows(h('tbody'), key, () => this.row());
     this.sorted = sorted;
     this.table = h('table');
     // The phone layout has no column headers to click, so it uses a menu for sorting.
@@ -118,7 +116,7 @@ export class Table {
   set(items, most = Infinity) {
     const columns = this.columns.filter((c) => (c.optional ? items.some((x) => c.text?.(x)) : c.shown?.(items) ?? true));
     if (items.length && (columns.length !== this.heads.size || columns.some((c) => !this.heads.has(c)))) this.build(columns);
-    this.rows?.set(this.ordered(items).slice(0, most));
+    this.rows.set(this.ordered(items).slice(0, most));
     for (const [c, th] of this.heads) setAttr(th, 'aria-sort', c.by === this.by && (this.turned ? 'descending' : 'ascending'));
     this.orders.value = this.by && (this.turned ? '-' : '+') + this.by;
     this.el.hidden = !items.length;
@@ -138,15 +136,31 @@ export class Table {
   /** @param {Column<T>[]} columns */
   build(columns) {
     if (this.table.contains(document.activeElement)) this.el.focus({ preventScroll: true });
-    const body = h('tbody');
     this.heads = new Map(columns.map((c) => [c, c.under ? h('small', { hidden: true, text: c.name }) : this.head(c)]));
-    this.table.replaceChildren(h('thead', null, tableRow([...this.heads.values()])), body);
+    this.table.replaceChildren(h('thead', null, fillRow(h('tr'), [...this.heads.values()])), this.rows.parent);
     this.orders.replaceChildren(new Option('Default order', ''),
       ...columns.flatMap((c) => (c.by ? [new Option(`${c.name} ↑`, `+${c.by}`), new Option(`${c.name} ↓`, `-${c.by}`)] : [])));
-    this.rows = new Rows(body, this.key, () => {
-      const cells = columns.map(cell);
-      return { el: tableRow(cells.map((c) => c.el)), update(item) { for (const c of cells) c.update(item); } };
-    });
+  }
+
+  /** row keeps its custom content when the columns change, because that can be a field with unsaved text. @returns {Part<T>} */
+  row() {
+    const el = h('tr');
+    /** @type {Map<Column<T>, Part<T> | undefined>} */
+    const custom = new Map();
+    /** @type {Part<T>[]} */
+    let cells = [];
+    /** @type {unknown} */
+    let layout;
+    const update = (/** @type {T} */ item) => {
+      if (layout !== this.heads) {
+        layout = this.heads;
+        for (const c of this.heads.keys()) if (!custom.has(c)) custom.set(c, c.make?.());
+        cells = [...this.heads.keys()].map((c, i) => cell(c, i, custom.get(c)));
+        fillRow(el, cells.map((c) => c.el));
+      }
+      for (const c of cells) c.update(item);
+    };
+    return { el, update };
   }
 }
 

@@ -1,16 +1,15 @@
 // Dialogs that revoke one lease or all leases of a user, after showing what the effect will be.
-import { h, button, facts, warning } from './dom.js';
-import { number, plural, seats, span, when } from './format.js';
+import { h, button, facts } from './dom.js';
+import { number, plural, seats, some, span, when } from './format.js';
 import { post } from './api.js';
 import { editionOf, grouped, multiTenant, serverName, sum, versionKey } from './pools.js';
 import { featureColumn, labelOf } from './pages.js';
 import { Table } from './table.js';
 import { confirm, modal } from './dialog.js';
-import { impacts } from './effects.js';
 /** @import { App } from './app.js' */
 
 const LISTED = 200;
-const GONE = 'The lease had already expired or been released';
+const GONE = 'The lease has ended';
 
 /** isProtected reports whether the policy would refuse a revocation. @param {Api.ChangePreview | null | undefined} preview */
 const isProtected = (preview) => preview?.impacts.some((impact) => impact.outcome === 'protected');
@@ -40,6 +39,9 @@ function outcome(l) {
   return `${l.count === 1 ? 'The seat is' : 'The seats are'} freed immediately.`;
 }
 
+/** holdersOf names the users of leases that share a seat. @param {Api.LeaseEntry[]} leases */
+const holdersOf = (leases) => some([...new Set(leases.map((l) => l.user || 'the holder'))]);
+
 /** explainExternal says where to remove a checkout that only a third-party server can end. @param {Api.LeaseEntry} l */
 function explainExternal(l) {
   const dialog = modal('kill', 'This lease cannot be revoked here',
@@ -53,34 +55,40 @@ export function revokeLease(app, l) {
     explainExternal(l);
     return;
   }
-  const who = l.user || 'the holder';
+  const who = holdersOf([l]);
   const early = h('input', { type: 'checkbox', id: 'early' });
   const requeue = h('input', { type: 'checkbox', id: 'requeue' });
   const request = { lease_ids: [l.id], handles: [l.handle], tenant: l.tenant }; // the handle adds the leases that share the seats
   const route = () => (requeue.checked ? '/v1/requeue' : '/v1/kill');
   /** @param {AbortSignal} signal */
   async function load(signal) {
-    const { killed: [listed], preview } = await post(route(), { ...request, dry_run: true }, signal);
-    if (!listed) return GONE;
-    return { body: [...impacts(preview), !isProtected(preview) && warning(outcome(listed))], yes: `${requeue.checked ? 'Requeue' : 'Revoke'} from ${who}` };
+    const { killed, preview } = await post(route(), { ...request, dry_run: true }, signal);
+    if (!killed.length) return GONE;
+    return {
+      final: [early.checked && 'The seat is freed although its borrower may be offline. If the borrower still uses it, the seat is in use twice.'],
+      preview,
+      warnings: [!isProtected(preview) && !early.checked && outcome(killed.find((x) => x.linger_ms) ?? killed[0])],
+      yes: `${requeue.checked ? 'Requeue' : 'Revoke'} from ${holdersOf(killed)}`,
+    };
   }
   async function run() {
     if (early.checked) {
       const { lingering } = await post('/v1/borrow/revoke', { lease_id: l.id, tenant: l.tenant, now: true });
       return `Revoked ${l.feature} from ${who}. The seat ${lingering ? `stays ${lingers(lingering)}` : 'is free'}`;
     }
-    const { killed: [killed] } = await post(route(), request);
+    const { killed: all } = await post(route(), request);
+    const [killed] = all;
     if (!killed) return GONE;
-    const done = `${requeue.checked ? 'Requeued' : 'Revoked'} ${l.feature} from ${who}`;
+    const done = `${requeue.checked ? 'Requeued' : 'Revoked'} ${l.feature} from ${holdersOf(all)}`;
     if (killed.linger_ms) return `${done}. The seat stays ${lingers(killed)}`;
     return isBorrowed(killed) ? `${done}. The seat ${staysInUse(killed)}` : done;
   }
   const title = `Revoke this lease${l.count === 1 ? '' : ` of ${number(l.count)} seats`}?`;
-  const dialog = confirm(app, { id: 'kill', title, yes: `Revoke from ${who}`, no: 'Cancel', danger: true, load, run, inputs: [requeue] },
+  const dialog = confirm(app, { id: 'kill', title, yes: `Revoke from ${who}`, no: 'Cancel', danger: true, load, run, inputs: [requeue, early] },
     facts({ Feature: labelOf(app.status, l), Tenant: multiTenant(app.status, [l]) && l.tenant, Seats: `${number(l.count)} (number ${seats(l.seats)})`,
       User: l.user, Host: l.host, Display: l.display, State: l.state, Since: when(l.since), Handle: String(l.handle) }),
     !isBorrowed(l) && h('label', { class: 'option' }, requeue, 'Requeue: let the program wait in the queue, and continue when it gets a seat back.'),
-    mayReclaim(app, l) && h('label', { class: 'option' }, early, 'Free the seat now, for example because the computer was lost. If the borrower still uses it, the seat is in use twice.'),
+    mayReclaim(app, l) && h('label', { class: 'option' }, early, 'Free the seat now, for example because the computer was lost.'),
     l.user && button(`Revoke all leases of ${l.user}…`, () => {
       dialog.close();
       revokeAll(app, l);
@@ -133,8 +141,11 @@ function effects(app, preview) {
     { name: 'Result', kind: 'text', text: (c) => c.stays || 'freed' },
   ]);
   table.set(rows, LISTED);
-  return [listed.length > 0 && table.el, warning(`${summary(listed)}.${rows.length > LISTED ? ` The first ${LISTED} are listed.` : ''}`),
-    waits > 0 && h('p', { text: `This also cancels ${plural(waits, 'waiting request')}.` }), remains && h('p', { text: remains })];
+  return {
+    warnings: [`${summary(listed)}.${rows.length > LISTED ? ` The first ${LISTED} are listed.` : ''}`],
+    body: [listed.length > 0 && table.el],
+    notes: [waits > 0 && `This also cancels ${plural(waits, 'waiting request')}.`, remains],
+  };
 }
 
 /**
@@ -148,13 +159,13 @@ export function revokeAll(app, { user, tenant }, removal = '') {
   async function load(signal) {
     const preview = await post('/v1/kill', { user, tenant, dry_run: true }, signal);
     if (!preview.killed.length && !preview.canceled_waits) return `${removal || `${user} no longer holds any leases.`} ${whatRemains(preview)}`.trim();
-    return { body: [removal && h('p', { text: removal }), ...(isProtected(preview.preview) ? impacts(preview.preview) : effects(app, preview))] };
+    return { preview: preview.preview, ...(!isProtected(preview.preview) && effects(app, preview)) };
   }
   async function run() {
     const done = await post('/v1/kill', { user, tenant });
     const canceled = done.canceled_waits ? `, ${plural(done.canceled_waits, 'waiting request')} canceled` : '';
     return `${removal} Revoked from ${user}: ${summary(done.killed)}${canceled}. ${whatRemains(done)}`.trim();
   }
-  const title = `Revoke all leases of ${user}${multiTenant(app.status, [{ tenant }]) ? ` in tenant ${tenant}` : ''}?`;
-  return confirm(app, { id: 'kill-all', title, yes: 'Revoke all', no: 'Cancel', danger: true, load, run });
+  const title = `Revoke all leases of ${user}${multiTenant(app.status, [{ tenant }, { tenant: app.tenant || tenant }]) ? ` in tenant ${tenant}` : ''}?`;
+  return confirm(app, { id: 'kill-all', title, yes: 'Revoke all', no: 'Cancel', danger: true, load, run }, removal && h('p', { text: removal }));
 }

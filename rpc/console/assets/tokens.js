@@ -7,8 +7,7 @@ import { Table, actionColumn } from './table.js';
 import { Filters, choice, matches, searchField } from './filters.js';
 import { reader } from './reader.js';
 import { confirm } from './dialog.js';
-import { impacts } from './effects.js';
-import { lifetimeField, listTokens, showOnce, unlisted } from './token-form.js';
+import { lifetimeField, listTokens, showOnce, tokenCreator, unlisted } from './token-form.js';
 import { changesOfToken } from './changes.js';
 /** @import { App, View } from './app.js' */
 
@@ -28,23 +27,6 @@ const ROLES = {
 
 /** @param {App} app @param {Api.AccessToken} t */
 const isOwn = (app, t) => app.frame.who.name.startsWith(`token:${t.id}`);
-
-/** @param {number} bytes */
-const randomHex = (bytes) => Array.from(crypto.getRandomValues(new Uint8Array(bytes)), (b) => b.toString(16).padStart(2, '0')).join('');
-
-/**
- * mint generates an access token in the browser, so that repeating a request with an unknown outcome cannot create a
- * second token. The server generates a client's token, because it has to put the token into a connection string. It also
- * does so if the browser lacks SHA-256, which is available only over HTTPS and on loopback.
- * @param {string} role
- */
-async function mint(role) {
-  if (role === 'client' || !isSecureContext) return {};
-  const id = randomHex(8);
-  const secret = `skt_${id}_${randomHex(32)}`;
-  const digest = new Uint8Array(await crypto.subtle.digest('SHA-256', new TextEncoder().encode(secret)));
-  return { secret, proof: { token_id: id, token_digest: btoa(String.fromCharCode(...digest)) } };
-}
 
 /** tenantWarning warns while a field names a tenant that does not exist. @param {App} app @param {HTMLInputElement} field */
 function tenantWarning(app, field) {
@@ -84,16 +66,13 @@ function create(app) {
   for (const field of [role, allTenants]) field.addEventListener('change', fitRole);
   fitRole();
   const lifetime = lifetimeField();
-  /** @type {Map<string, Awaited<ReturnType<typeof mint>>>} one token for each distinct request, because a retry keeps the first request's role */
-  const minted = new Map();
+  const createToken = tokenCreator();
   async function run() {
     const asked = { description: description.value, role: role.value, tenant: tenant.disabled ? '' : tenant.value.trim(), user: user.disabled ? '' : user.value.trim(),
       ...(!vendor.disabled && { vendor: vendor.value.trim() }), ...(allTenants.checked && { all_tenants: true }),
       expires_in_s: lifetime.seconds() };
-    const own = minted.get(JSON.stringify(asked)) ?? await mint(asked.role);
-    minted.set(JSON.stringify(asked), own);
-    const made = await post('/v1/tokens', { ...asked, ...own.proof });
-    return { outcome: `Created access token ${made.token?.id}`, next: () => showOnce({ ...made, secret: own.secret ?? made.secret }) };
+    const made = await createToken(asked);
+    return { outcome: `Created access token ${made.token?.id}`, next: () => showOnce(made) };
   }
   confirm(app, { id: 'create', title: 'New access token', yes: 'Create', run }, labelled('Description', description), labelled('Role', role),
     !who.tenant && labelled('Restrict to tenant', tenant), tenantWarning(app, tenant), !who.tenant && allTenantsField, labelled('Restrict to user', user),
@@ -102,14 +81,25 @@ function create(app) {
 
 /** @param {App} app @param {Api.AccessToken} t */
 function revoke(app, t) {
-  const load = async (/** @type {AbortSignal} */ signal) => ({ body: impacts((await post('/v1/tokens/revoke/check', { id: t.id }, signal)).preview) });
+  /** @param {AbortSignal} signal */
+  async function load(signal) {
+    const check = await post('/v1/tokens/revoke/check', { id: t.id }, signal).catch(async (err) => {
+      const { tokens: valid, omitted } = await listTokens(app, signal);
+      if (omitted || valid.some((x) => x.id === t.id)) throw err;
+    });
+    if (!check) return `Access token ${t.id} has been revoked`;
+    return {
+      final: [`${isOwn(app, t) ? 'You are signed in with this token. ' : ''}All requests that use it will be rejected, including heartbeats. This cannot be undone.`],
+      preview: check.preview,
+      warnings: [check.created_note ?? ''],
+    };
+  }
   async function run() {
-    await post('/v1/tokens/revoke', { id: t.id });
-    return `Revoked access token ${t.id}`;
+    const { created_note: created } = await post('/v1/tokens/revoke', { id: t.id });
+    return `Revoked access token ${t.id}${created ? `. ${created}` : ''}`;
   }
   confirm(app, { id: 'revoke', title: 'Revoke this access token?', yes: 'Revoke', no: 'Cancel', danger: true, load, run },
-    facts({ Description: t.description, ID: t.id, Role: t.role, Tenant: t.tenant, User: t.user, Vendor: t.vendor }),
-    warning(`${isOwn(app, t) ? 'You are signed in with this token. ' : ''}All requests that use it will be rejected, including heartbeats. This cannot be undone.`));
+    facts({ Description: t.description, ID: t.id, Role: t.role, Tenant: t.tenant || 'all tenants', User: t.user, Vendor: t.vendor }));
 }
 
 /** @param {App} app @returns {View} */
@@ -123,9 +113,9 @@ export function tokens(app) {
     { name: 'ID', kind: 'mono', text: (t) => t.id },
     { name: 'Role', text: (t) => t.role, detail: (t) => (t.role === 'vendor' ? t.vendor || 'all vendors' : '') },
     { name: 'Tenant', text: (t) => t.tenant || 'any', shown: () => !app.frame.who.tenant },
-    { name: 'User', kind: 'name', text: (t) => t.user || 'any', link: (t) => userPage(t) },
+    { name: 'User', kind: 'name', text: (t) => t.user || 'any', link: (t) => userPage(app, t) },
     { name: 'Created', text: (t) => when(t.created) },
-    { name: 'Created by', text: (t) => t.created_by || 'unknown', link: (t) => changesOfToken(t.created_by_token_id), hint: (t) => t.created_by_token_id },
+    { name: 'Created by', text: (t) => t.created_by || 'unknown', link: (t) => changesOfToken(app, t.created_by_token_id), hint: (t) => t.created_by_token_id },
     { name: 'Expires', text: (t) => when(t.expires) || 'never', detail: (t) => (t.expired ? 'expired' : '') },
     actionColumn('Revoke…', { shown: () => true, label: (t) => `Revoke token ${t.description || t.id}`, run: (t) => revoke(app, t) }),
   ], { key: (t) => t.id });

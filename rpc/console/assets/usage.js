@@ -1,7 +1,8 @@
 // The Usage section shows totals for any period, charts of peak use, a weekly heatmap and capacity planning.
 import { card } from './dom.js';
-import { Filters, choice, period, searchField } from './filters.js';
-import { subjectFields } from './subject.js';
+import { Filters, choice, searchField } from './filters.js';
+import { periodFields, subjectFields } from './subject-fields.js';
+import { productKey } from './pools.js';
 import { GROUPINGS, sums } from './sums.js';
 import { peaks } from './peaks.js';
 import { heatmap } from './heatmap.js';
@@ -18,15 +19,21 @@ export function usage(app) {
   })));
   const subject = subjectFields(app, () => planner.update());
   const project = searchField('project', 'Exact name');
-  const days = period(30);
-  const filters = new Filters({ 'Group by': grouping, ...days.fields, ...subject.fields, ...(!app.onlyTotals && { Project: project }) }, () => { remember(); planner.reset(); load(); });
-  const filter = () => ({ ...subject.filter(), project: project.value.trim(), ...days.range() });
-  const added = sums(app, { filter, grouping: () => grouping.value, period: days.params, most: SHOWN, sorted: remember });
+  const filters = new Filters({ 'Group by': grouping, ...periodFields('usage'), ...subject.fields, ...(!app.onlyTotals && { Project: project }) }, changed);
+  const added = sums(app, { grouping: () => grouping.value, most: SHOWN, sorted: remember });
   if (!app.may('GET /v1/usage/sums')) return { parts: [card('Usage', null, added.el)], load: added.load };
-  const [overTime, week, planner] = [peaks(app, filter, days.params), heatmap(app, filter), plan(app, filter, subject.products)];
+  const [overTime, week, planner] = [peaks(app), heatmap(app), plan(app, subject.products, remember)];
   let toPlan = false;
 
-  function remember() { app.address({ ...filters.params(), ...added.table.params() }); }
+  function remember(server = app.subject.server) { app.address({ ...filters.params(), ...added.table.params(), server }); }
+
+  function changed() {
+    const before = productKey(app.subject);
+    remember();
+    if (productKey(app.subject) !== before) remember(''); // the server was chosen for another feature
+    planner.reset();
+    load();
+  }
 
   async function load() {
     await Promise.all([added, overTime, week].map((part) => part.load()));

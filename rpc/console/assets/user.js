@@ -1,11 +1,12 @@
 // The page of one user explains why the user was denied a seat or lost one, and shows the user's seats and usage.
 import { h, card, heading } from './dom.js';
 import { joined, number, span, when } from './format.js';
-import { get } from './api.js';
 import { multiTenant } from './pools.js';
-import { featureColumn, labelOf, subjectParams, urlOf } from './pages.js';
+import { featureColumn, labelOf } from './pages.js';
+import { linkTo, paramsOf, rangeOf } from './subject.js';
+import { periodFields } from './subject-fields.js';
 import { Table, actionColumn } from './table.js';
-import { Filters, choice, period } from './filters.js';
+import { Filters, choice } from './filters.js';
 import { reader } from './reader.js';
 import { exportButton } from './export.js';
 import { endAdvice, endCause, wasLost } from './reasons.js';
@@ -17,13 +18,12 @@ import { preview } from './preview.js';
 import { users } from './users.js';
 import { currentWait } from './watch.js';
 /** @import { App, View } from './app.js' */
-/** @import { Filter } from './filters.js' */
 
 const SHOWN = 10;
 const SEARCHED = 5000; // how many of the newest ended leases are searched for lost ones
 
-/** @param {App} app @param {() => Filter} filter @param {() => boolean} all includes the leases that the user released */
-function endedLeases(app, filter, all) {
+/** @param {App} app @param {() => boolean} all includes the leases that the user released */
+function endedLeases(app, all) {
   /** @type {Table<Api.UsageRecord>} */
   const table = new Table('Ended leases', [
     /** @type {import('./table.js').Column<Api.UsageRecord>} */ (featureColumn(app)),
@@ -35,11 +35,11 @@ function endedLeases(app, filter, all) {
   ]);
   /** @param {AbortSignal} signal */
   async function ask(signal) {
-    const asked = { ...filter(), page_size: all() ? SHOWN + 1 : 0 };
+    const asked = { ...rangeOf(app.subject), page_size: all() ? SHOWN + 1 : 0 };
     const found = [];
     let [page, searched] = [/** @type {Api.UsageResponse | undefined} */ (undefined), 0];
     do {
-      page = await get('/v1/usage', { ...asked, page_token: page?.next_page_token }, signal);
+      page = await app.ask('/v1/usage', { ...asked, page_token: page?.next_page_token }, signal);
       found.push(...page.records.toReversed().filter((r) => all() || wasLost(r.reason)));
       searched += page.records.length;
     } while (page.next_page_token && found.length <= SHOWN && searched < SEARCHED);
@@ -56,42 +56,41 @@ function endedLeases(app, filter, all) {
   const csv = exportButton(app, {
     name: 'usage',
     fields: ['start', 'end', 'tenant', 'vendor', 'feature', 'version', 'count', 'user', 'host', 'project', 'reason', 'paid_by', 'drawn'],
-    filter,
-    page: (asked, token, signal) => get('/v1/usage', { ...asked, oldest_first: true, page_token: token }, signal).then((page) => ({ ...page, items: page.records })),
+    path: '/v1/usage',
+    params: () => ({ oldest_first: true }),
+    items: (page) => page.records,
   });
   return { csv, ...reader(app, { call: 'GET /v1/usage', ask, draw }, table.el) };
 }
 
-/** @param {App} app @param {URLSearchParams} params @returns {View} */
-export function user(app, params) {
-  const [name, tenant] = [(!app.isClient && params.get('name')) || (app.isClient || !app.may('GET /v1/usage/sums') ? app.frame.who.user : ''), params.get('tenant') || app.oneTenant];
+/** @param {App} app @returns {View} */
+export function user(app) {
+  const { tenant = '', user: name } = app.subject;
   if (!name) return users(app);
   const subject = { tenant, user: name };
-  const days = period(30);
   const which = choice('ended', { '': 'Only lost seats', all: 'All' });
-  const filters = new Filters({ ...days.fields, 'Ended leases': which }, () => {
-    app.address({ name, tenant: params.get('tenant') ?? '', ...filters.params() });
+  const filters = new Filters({ ...periodFields('user'), 'Ended leases': which }, () => {
+    app.address({ ...paramsOf(app, 'user', subject), ...filters.params() });
     load();
   });
-  const filter = () => ({ ...subject, ...days.range() });
 
   const check = preview(app, subject);
-  const denied = recentDenials(app, filter, actionColumn('Check now', {
+  const denied = recentDenials(app, actionColumn('Check now', {
     shown: () => check.allowed,
     offered: (d) => !/^(borrow|booking)_/.test(d.reason), // a check knows nothing about borrowing or a job's booking
     label: (d) => `Check now whether ${labelOf(app.status, d)} is available on ${d.host || 'an unknown host'}`,
     run: check.repeat,
     kind: 'quiet check',
   }));
-  const ended = endedLeases(app, filter, () => Boolean(which.value));
-  const held = holders(app, subject, () => true);
-  const waiting = waiters(app, tenant, undefined, name);
-  const used = sums(app, { filter, grouping: () => 'feature', period: days.params, most: 100, brief: true });
+  const ended = endedLeases(app, () => Boolean(which.value));
+  const held = holders(app, () => true);
+  const waiting = waiters(app);
+  const used = sums(app, { grouping: () => 'feature', most: 100, brief: true });
   const wait = currentWait(app);
   const toDenials = h('a', { text: 'All denials' });
 
   function load() {
-    toDenials.href = urlOf('denials', { ...subjectParams(app.status, subject), ...days.params() });
+    toDenials.href = linkTo(app, 'denials', subject);
     for (const part of [held, waiting, denied, ended, used]) part.load();
   }
 
@@ -109,6 +108,6 @@ export function user(app, params) {
     ],
     load,
     update() { check.update(); wait.update(); },
-    show: (query) => filters.restore(query),
+    show: (params) => filters.restore(params),
   };
 }

@@ -1,7 +1,8 @@
 // The Users section lists the users who have access, and those who had seats or were denied in a period.
 import { h, setText, setAttr, card } from './dom.js';
 import { userPage } from './pages.js';
-import { Filters, matches, period, searchField } from './filters.js';
+import { Filters, matches, searchField } from './filters.js';
+import { periodFields } from './subject-fields.js';
 import { colleagues } from './colleagues.js';
 import { sums } from './sums.js';
 /** @import { App, View } from './app.js' */
@@ -11,12 +12,9 @@ const SHOWN = 200;
 /** @param {App} app @returns {View} */
 export function users(app) {
   const search = searchField('search', 'Part of a name');
-  const days = period(30);
-  const filters = new Filters({ Search: search, ...days.fields }, changed);
+  const filters = new Filters({ Search: search, ...periodFields('user') }, changed);
   const list = sums(app, {
-    filter: () => ({ tenant: app.tenant, ...days.range() }),
     grouping: () => 'user-all',
-    period: days.params,
     most: SHOWN,
     sorted: remember,
     wanted: (row) => matches(search.value, row.key),
@@ -33,11 +31,11 @@ export function users(app) {
     const name = search.value.trim();
     other.hidden = !name;
     setText(exact, `Open the page of the user “${name}”`);
-    setAttr(exact, 'href', userPage({ tenant: app.oneTenant, user: name }, days.params()));
+    setAttr(exact, 'href', userPage(app, { tenant: app.oneTenant, user: name }));
   }
 
   function load() {
-    loaded = JSON.stringify(days.params());
+    loaded = JSON.stringify(app.subject);
     offerPage();
     people.load();
     list.load();
@@ -46,7 +44,7 @@ export function users(app) {
   function changed() {
     remember();
     offerPage();
-    if (loaded !== JSON.stringify(days.params())) {
+    if (loaded !== JSON.stringify(app.subject)) {
       load();
       return;
     }

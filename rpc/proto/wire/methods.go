@@ -278,7 +278,8 @@ var trustedKeyAddSafety = byRequest(func(r *pb.TrustedKeyAddRequest) Safety {
 })
 
 var ifCallerMadeToken = byRequest(func(r interface{ GetTokenDigest() []byte }) Safety {
-	if len(r.GetTokenDigest()) > 0 {
+	create, _ := r.(*pb.TokenCreateRequest)
+	if len(r.GetTokenDigest()) > 0 || create.GetSecret() != "" {
 		return Idempotent
 	}
 	return Once // the cluster would generate a second access token

@@ -314,7 +314,10 @@ type TokenCreateRequest struct {
 	// If true, a token with the role "client" may act for all tenants.
 	AllTenants bool `protobuf:"varint,9,opt,name=all_tenants,json=allTenants,proto3" json:"all_tenants,omitempty"`
 	// If true, a token with the role "vendor" may see and change the licenses and usage of all vendors.
-	AllVendors    bool `protobuf:"varint,10,opt,name=all_vendors,json=allVendors,proto3" json:"all_vendors,omitempty"`
+	AllVendors bool `protobuf:"varint,10,opt,name=all_vendors,json=allVendors,proto3" json:"all_vendors,omitempty"`
+	// A whole access token that the caller has generated, instead of `token_id` and `token_digest`. Unlike those, it lets the
+	// response have a connection string. Optional.
+	Secret        string `protobuf:"bytes,11,opt,name=secret,proto3" json:"secret,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -419,17 +422,23 @@ func (x *TokenCreateRequest) GetAllVendors() bool {
 	return false
 }
 
+func (x *TokenCreateRequest) GetSecret() string {
+	if x != nil {
+		return x.Secret
+	}
+	return ""
+}
+
 // TokenCreateResponse is the response from `Access.TokenCreate`.
 type TokenCreateResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The new access token.
 	Token *AccessToken `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
-	// The secret text of the access token. It is returned only once and cannot be retrieved later. Empty if the caller
-	// generated the token.
+	// The secret text of the access token. It cannot be retrieved later. Empty if the request had `token_digest`.
 	Secret string `protobuf:"bytes,2,opt,name=secret,proto3" json:"secret,omitempty"`
 	// For the role "join", how a new node finds and authenticates the cluster.
 	Join *JoinTarget `protobuf:"bytes,3,opt,name=join,proto3" json:"join,omitempty"`
-	// For the roles "client" and "manager", a connection string that contains the token. Empty if the caller generated the token.
+	// For the roles "client" and "manager", a connection string that contains the token. Empty if the request had `token_digest`.
 	ConnectionString string `protobuf:"bytes,4,opt,name=connection_string,json=connectionString,proto3" json:"connection_string,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
@@ -783,7 +792,9 @@ type TokenRevokeResponse struct {
 	// What differs and, in a preview, who is affected.
 	Preview *ChangePreview `protobuf:"bytes,5,opt,name=preview,proto3" json:"preview,omitempty"`
 	// With `user`, a sentence about the users with the same short name whose tokens stay, if there are any.
-	NamesakeNote  *string `protobuf:"bytes,6,opt,name=namesake_note,json=namesakeNote,proto3,oneof" json:"namesake_note,omitempty"`
+	NamesakeNote *string `protobuf:"bytes,6,opt,name=namesake_note,json=namesakeNote,proto3,oneof" json:"namesake_note,omitempty"`
+	// A sentence about the valid tokens that the revoked ones have created, if there are any. They stay valid.
+	CreatedNote   *string `protobuf:"bytes,7,opt,name=created_note,json=createdNote,proto3,oneof" json:"created_note,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -856,6 +867,13 @@ func (x *TokenRevokeResponse) GetPreview() *ChangePreview {
 func (x *TokenRevokeResponse) GetNamesakeNote() string {
 	if x != nil && x.NamesakeNote != nil {
 		return *x.NamesakeNote
+	}
+	return ""
+}
+
+func (x *TokenRevokeResponse) GetCreatedNote() string {
+	if x != nil && x.CreatedNote != nil {
+		return *x.CreatedNote
 	}
 	return ""
 }
@@ -1420,7 +1438,7 @@ const file_seatkeeper_v1_access_proto_rawDesc = "" +
 	"resetAdmin\"`\n" +
 	"\x14AclBootstrapResponse\x120\n" +
 	"\x05token\x18\x01 \x01(\v2\x1a.seatkeeper.v1.AccessTokenR\x05token\x12\x16\n" +
-	"\x06secret\x18\x02 \x01(\tR\x06secret\"\xb0\x02\n" +
+	"\x06secret\x18\x02 \x01(\tR\x06secret\"\xc8\x02\n" +
 	"\x12TokenCreateRequest\x12\x12\n" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x12\n" +
@@ -1435,7 +1453,8 @@ const file_seatkeeper_v1_access_proto_rawDesc = "" +
 	"allTenants\x12\x1f\n" +
 	"\vall_vendors\x18\n" +
 	" \x01(\bR\n" +
-	"allVendors\"\xbb\x01\n" +
+	"allVendors\x12\x16\n" +
+	"\x06secret\x18\v \x01(\tR\x06secret\"\xbb\x01\n" +
 	"\x13TokenCreateResponse\x120\n" +
 	"\x05token\x18\x01 \x01(\v2\x1a.seatkeeper.v1.AccessTokenR\x05token\x12\x16\n" +
 	"\x06secret\x18\x02 \x01(\tR\x06secret\x12-\n" +
@@ -1459,7 +1478,7 @@ const file_seatkeeper_v1_access_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x16\n" +
 	"\x06tenant\x18\x03 \x01(\tR\x06tenant\x12\x10\n" +
-	"\x03all\x18\x04 \x01(\bR\x03all\"\xcb\x02\n" +
+	"\x03all\x18\x04 \x01(\bR\x03all\"\x84\x03\n" +
 	"\x13TokenRevokeResponse\x124\n" +
 	"\arevoked\x18\x01 \x03(\v2\x1a.seatkeeper.v1.AccessTokenR\arevoked\x12\x1c\n" +
 	"\tremaining\x18\x02 \x01(\rR\tremaining\x12$\n" +
@@ -1468,10 +1487,12 @@ const file_seatkeeper_v1_access_proto_rawDesc = "" +
 	"\fsign_in_note\x18\x04 \x01(\tH\x01R\n" +
 	"signInNote\x88\x01\x01\x126\n" +
 	"\apreview\x18\x05 \x01(\v2\x1c.seatkeeper.v1.ChangePreviewR\apreview\x12(\n" +
-	"\rnamesake_note\x18\x06 \x01(\tH\x02R\fnamesakeNote\x88\x01\x01B\x0e\n" +
+	"\rnamesake_note\x18\x06 \x01(\tH\x02R\fnamesakeNote\x88\x01\x01\x12&\n" +
+	"\fcreated_note\x18\a \x01(\tH\x03R\vcreatedNote\x88\x01\x01B\x0e\n" +
 	"\f_policy_noteB\x0f\n" +
 	"\r_sign_in_noteB\x10\n" +
-	"\x0e_namesake_note\"\x0f\n" +
+	"\x0e_namesake_noteB\x0f\n" +
+	"\r_created_note\"\x0f\n" +
 	"\rWhoAmIRequest\"\x90\x02\n" +
 	"\x0eWhoAmIResponse\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +

@@ -41,9 +41,11 @@ type ChangesRequest struct {
 	// The `next_page_token` of the previous response, to get older changes. Empty for the newest page.
 	PageToken string `protobuf:"bytes,8,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	// If true, the first page has the oldest results instead of the newest, and each further page has newer ones.
-	OldestFirst   bool `protobuf:"varint,9,opt,name=oldest_first,json=oldestFirst,proto3" json:"oldest_first,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	OldestFirst bool `protobuf:"varint,9,opt,name=oldest_first,json=oldestFirst,proto3" json:"oldest_first,omitempty"`
+	// If true, `tenant` also selects the changes without a tenant, which concern all tenants.
+	IncludeUnscoped bool `protobuf:"varint,10,opt,name=include_unscoped,json=includeUnscoped,proto3" json:"include_unscoped,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *ChangesRequest) Reset() {
@@ -135,6 +137,13 @@ func (x *ChangesRequest) GetPageToken() string {
 func (x *ChangesRequest) GetOldestFirst() bool {
 	if x != nil {
 		return x.OldestFirst
+	}
+	return false
+}
+
+func (x *ChangesRequest) GetIncludeUnscoped() bool {
+	if x != nil {
+		return x.IncludeUnscoped
 	}
 	return false
 }
@@ -271,7 +280,7 @@ var File_seatkeeper_v1_changes_proto protoreflect.FileDescriptor
 
 const file_seatkeeper_v1_changes_proto_rawDesc = "" +
 	"\n" +
-	"\x1bseatkeeper/v1/changes.proto\x12\rseatkeeper.v1\"\xf2\x01\n" +
+	"\x1bseatkeeper/v1/changes.proto\x12\rseatkeeper.v1\"\x9d\x02\n" +
 	"\x0eChangesRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x12\n" +
 	"\x04from\x18\x02 \x01(\tR\x04from\x12\x0e\n" +
@@ -282,7 +291,9 @@ const file_seatkeeper_v1_changes_proto_rawDesc = "" +
 	"\tpage_size\x18\a \x01(\rR\bpageSize\x12\x1d\n" +
 	"\n" +
 	"page_token\x18\b \x01(\tR\tpageToken\x12!\n" +
-	"\foldest_first\x18\t \x01(\bR\voldestFirst\"\xff\x01\n" +
+	"\foldest_first\x18\t \x01(\bR\voldestFirst\x12)\n" +
+	"\x10include_unscoped\x18\n" +
+	" \x01(\bR\x0fincludeUnscoped\"\xff\x01\n" +
 	"\x0eRecordedChange\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\tR\x04time\x12\x16\n" +
 	"\x06person\x18\x02 \x01(\tR\x06person\x12\x19\n" +

@@ -35,7 +35,11 @@ type QueueListRequest struct {
 	// The `next_page_token` of the previous response. Empty for the first page.
 	PageToken string `protobuf:"bytes,5,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	// Only requests of this user. The response then omits the queues of mirrored servers.
-	User          string `protobuf:"bytes,6,opt,name=user,proto3" json:"user,omitempty"`
+	User string `protobuf:"bytes,6,opt,name=user,proto3" json:"user,omitempty"`
+	// Only requests that a license of this vendor could serve.
+	Vendor string `protobuf:"bytes,7,opt,name=vendor,proto3" json:"vendor,omitempty"`
+	// If true, `feature` also selects the requests that its license tokens or suite seats could pay for.
+	IncludeDrawn  bool `protobuf:"varint,8,opt,name=include_drawn,json=includeDrawn,proto3" json:"include_drawn,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -110,6 +114,20 @@ func (x *QueueListRequest) GetUser() string {
 		return x.User
 	}
 	return ""
+}
+
+func (x *QueueListRequest) GetVendor() string {
+	if x != nil {
+		return x.Vendor
+	}
+	return ""
+}
+
+func (x *QueueListRequest) GetIncludeDrawn() bool {
+	if x != nil {
+		return x.IncludeDrawn
+	}
+	return false
 }
 
 // QueueListResponse is the response from `Queue.QueueList`.
@@ -1825,7 +1843,7 @@ var File_seatkeeper_v1_queue_proto protoreflect.FileDescriptor
 
 const file_seatkeeper_v1_queue_proto_rawDesc = "" +
 	"\n" +
-	"\x19seatkeeper/v1/queue.proto\x12\rseatkeeper.v1\x1a\x1bseatkeeper/v1/mirrors.proto\x1a\x19seatkeeper/v1/seats.proto\"\xa3\x01\n" +
+	"\x19seatkeeper/v1/queue.proto\x12\rseatkeeper.v1\x1a\x1bseatkeeper/v1/mirrors.proto\x1a\x19seatkeeper/v1/seats.proto\"\xe0\x01\n" +
 	"\x10QueueListRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x18\n" +
 	"\afeature\x18\x02 \x01(\tR\afeature\x12\x14\n" +
@@ -1833,7 +1851,9 @@ const file_seatkeeper_v1_queue_proto_rawDesc = "" +
 	"\x05limit\x18\x04 \x01(\rR\x05limit\x12\x1d\n" +
 	"\n" +
 	"page_token\x18\x05 \x01(\tR\tpageToken\x12\x12\n" +
-	"\x04user\x18\x06 \x01(\tR\x04user\"\xdb\x01\n" +
+	"\x04user\x18\x06 \x01(\tR\x04user\x12\x16\n" +
+	"\x06vendor\x18\a \x01(\tR\x06vendor\x12#\n" +
+	"\rinclude_drawn\x18\b \x01(\bR\fincludeDrawn\"\xdb\x01\n" +
 	"\x11QueueListResponse\x121\n" +
 	"\x06places\x18\x01 \x03(\v2\x19.seatkeeper.v1.QueuePlaceR\x06places\x12\x1d\n" +
 	"\n" +

@@ -2626,8 +2626,10 @@ type RenewalRequest struct {
 	ExcludePeriods []string `protobuf:"bytes,10,rep,name=exclude_periods,json=excludePeriods,proto3" json:"exclude_periods,omitempty"`
 	// If true, the response may have only `progress`. The first report after a change of reservations can take minutes.
 	ReportProgress bool `protobuf:"varint,11,opt,name=report_progress,json=reportProgress,proto3" json:"report_progress,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The `settings_version` of an earlier response. If it is still current, the response has only that field.
+	UnlessSettingsVersion string `protobuf:"bytes,12,opt,name=unless_settings_version,json=unlessSettingsVersion,proto3" json:"unless_settings_version,omitempty"`
+	unknownFields         protoimpl.UnknownFields
+	sizeCache             protoimpl.SizeCache
 }
 
 func (x *RenewalRequest) Reset() {
@@ -2737,6 +2739,13 @@ func (x *RenewalRequest) GetReportProgress() bool {
 	return false
 }
 
+func (x *RenewalRequest) GetUnlessSettingsVersion() string {
+	if x != nil {
+		return x.UnlessSettingsVersion
+	}
+	return ""
+}
+
 // RenewalPool compares one pool, package or product on one server with its use. If only one version of a feature is
 // licensed, its row includes the use of earlier versions.
 type RenewalPool struct {
@@ -2821,7 +2830,8 @@ type RenewalPool struct {
 	IdleUsers []string `protobuf:"bytes,35,rep,name=idle_users,json=idleUsers,proto3" json:"idle_users,omitempty"`
 	// The product that the row stands for, if any. Change its price with `ProductSet`.
 	Product *Product `protobuf:"bytes,36,opt,name=product,proto3,oneof" json:"product,omitempty"`
-	// Otherwise, the scope in which `PriceSet` changes the price of this row and of no other. It has no price.
+	// Otherwise, the scope in which `PriceSet` changes the price of this row. Only the rows of other servers can have the
+	// same scope. It has no price.
 	PriceScope *Price `protobuf:"bytes,37,opt,name=price_scope,json=priceScope,proto3,oneof" json:"price_scope,omitempty"`
 	// The scope of the stored price that the row shows, which other rows may share. Absent if the row has no price, or
 	// that of its product or its parts.
@@ -3321,9 +3331,11 @@ type RenewalResponse struct {
 	Coverage *Coverage `protobuf:"bytes,7,opt,name=coverage,proto3" json:"coverage,omitempty"`
 	// Set if the report is not finished. It is the part of the time range that the node has computed and kept, from 0 to 1.
 	// Repeat the request on the same node.
-	Progress      *float64 `protobuf:"fixed64,8,opt,name=progress,proto3,oneof" json:"progress,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Progress *float64 `protobuf:"fixed64,8,opt,name=progress,proto3,oneof" json:"progress,omitempty"`
+	// A value that changes whenever the tenant's licenses, policy, prices or products do.
+	SettingsVersion string `protobuf:"bytes,9,opt,name=settings_version,json=settingsVersion,proto3" json:"settings_version,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *RenewalResponse) Reset() {
@@ -3410,6 +3422,13 @@ func (x *RenewalResponse) GetProgress() float64 {
 		return *x.Progress
 	}
 	return 0
+}
+
+func (x *RenewalResponse) GetSettingsVersion() string {
+	if x != nil {
+		return x.SettingsVersion
+	}
+	return ""
 }
 
 var File_seatkeeper_v1_usage_proto protoreflect.FileDescriptor
@@ -3659,7 +3678,7 @@ const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"\x0frecommended_low\x18\x15 \x01(\x05R\x0erecommendedLow\x12#\n" +
 	"\robserved_days\x18\x16 \x01(\x01R\fobservedDays\x12+\n" +
 	"\x11no_recommendation\x18\x17 \x01(\tR\x10noRecommendation\x12\x1a\n" +
-	"\bwarnings\x18\x18 \x03(\tR\bwarnings\"\xba\x02\n" +
+	"\bwarnings\x18\x18 \x03(\tR\bwarnings\"\xf2\x02\n" +
 	"\x0eRenewalRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06vendor\x18\x02 \x01(\tR\x06vendor\x12\x18\n" +
@@ -3672,7 +3691,8 @@ const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"\rexclude_users\x18\t \x03(\tR\fexcludeUsers\x12'\n" +
 	"\x0fexclude_periods\x18\n" +
 	" \x03(\tR\x0eexcludePeriods\x12'\n" +
-	"\x0freport_progress\x18\v \x01(\bR\x0ereportProgress\"\x94\f\n" +
+	"\x0freport_progress\x18\v \x01(\bR\x0ereportProgress\x126\n" +
+	"\x17unless_settings_version\x18\f \x01(\tR\x15unlessSettingsVersion\"\x94\f\n" +
 	"\vRenewalPool\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06vendor\x18\x02 \x01(\tR\x06vendor\x12\x18\n" +
@@ -3744,7 +3764,7 @@ const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x10\n" +
 	"\x03key\x18\x03 \x01(\tR\x03key\x12\x16\n" +
 	"\x06unused\x18\x04 \x01(\bR\x06unused\x12\x12\n" +
-	"\x04cost\x18\x05 \x01(\x01R\x04cost\"\xb0\x02\n" +
+	"\x04cost\x18\x05 \x01(\x01R\x04cost\"\xdb\x02\n" +
 	"\x0fRenewalResponse\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\tR\x02to\x120\n" +
@@ -3753,7 +3773,8 @@ const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"\x05notes\x18\x05 \x03(\tR\x05notes\x12\x1c\n" +
 	"\ttruncated\x18\x06 \x01(\bR\ttruncated\x123\n" +
 	"\bcoverage\x18\a \x01(\v2\x17.seatkeeper.v1.CoverageR\bcoverage\x12\x1f\n" +
-	"\bprogress\x18\b \x01(\x01H\x00R\bprogress\x88\x01\x01B\v\n" +
+	"\bprogress\x18\b \x01(\x01H\x00R\bprogress\x88\x01\x01\x12)\n" +
+	"\x10settings_version\x18\t \x01(\tR\x0fsettingsVersionB\v\n" +
 	"\t_progress2\x98\x04\n" +
 	"\aHistory\x12H\n" +
 	"\aDenials\x12\x1d.seatkeeper.v1.DenialsRequest\x1a\x1e.seatkeeper.v1.DenialsResponse\x12N\n" +

@@ -116,6 +116,7 @@ func revokeByID(ctx context.Context, a *cli.App, c *cli.Conn, plan *cli.Plan, id
 		return printPreview(a, plan, answer)
 	}
 	fmt.Fprintf(a.Stderr, "revoked access token %s\n", id)
+	printNotes(a, answer)
 	return a.PrintIfStructured(map[string]string{"revoked": id})
 }
 
@@ -142,6 +143,7 @@ func revokeAll(ctx context.Context, a *cli.App, c *cli.Conn, plan *cli.Plan, ten
 	if answer.Remaining > 0 {
 		a.Warnf("tenant %s still has %s that you may not revoke", name, cli.Plural(int(answer.Remaining), "access token"))
 	}
+	printNotes(a, answer)
 	return a.PrintIfStructured(answer)
 }
 
@@ -189,7 +191,7 @@ func printHoldings(ctx context.Context, a *cli.App, c *cli.Conn, tenant, user st
 }
 
 func printNotes(a *cli.App, answer *pb.TokenRevokeResponse) {
-	for _, note := range []*string{answer.NamesakeNote, answer.PolicyNote, answer.SignInNote} {
+	for _, note := range []*string{answer.CreatedNote, answer.NamesakeNote, answer.PolicyNote, answer.SignInNote} {
 		if note != nil {
 			fmt.Fprintln(a.Stderr, cli.Printable(*note))
 		}
