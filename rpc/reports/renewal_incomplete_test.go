@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/seatkeeper/seatkeeper/cluster/history"
 	"github.com/seatkeeper/seatkeeper/lease"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
@@ -148,6 +150,11 @@ func TestDenialWithoutASeatInUseCostsOnlyTheDaysThatItPutsInDoubt(t *testing.T) 
 			s.eachSource(func() {
 				rows := s.rowsByFeature(inLoggedDays(request))
 				mesh, post := rows["mesh"], rows["post"]
+				s.want(test.want, mesh.ObservedDays, mesh.AnnualSaving != nil, post.ObservedDays, post.AnnualSaving != nil)
+
+				alone := proto.CloneOf(request)
+				alone.Feature = "post"
+				post = s.row(alone)
 				s.want(test.want, mesh.ObservedDays, mesh.AnnualSaving != nil, post.ObservedDays, post.AnnualSaving != nil)
 			})
 		})

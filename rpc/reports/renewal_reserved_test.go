@@ -262,3 +262,56 @@ func TestReportComputesEachClosedDayOnceForOneSetOfReservations(t *testing.T) {
 		}
 	}
 }
+
+// A report keeps the needs that it computes, so the next one has work left only if the first has skipped them.
+func TestReportAboutOneFeatureSkipsTheReservationsOfUnrelatedFeatures(t *testing.T) {
+	for name, c := range map[string]struct {
+		products [][]string
+		skips    bool
+	}{
+		"a feature whose idle month is compared with the daemon's": {nil, true},
+		"features in different products":                           {[][]string{{"mesh"}, {"post"}}, true},
+		"features that products link":                              {[][]string{{"mesh", "view"}, {"view", "post"}}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newEmptySite(t)
+			l := s.unmirrored("acme", "27000@lic")
+			l.useOutside("mesh", 20, 50)
+			l.useOutside("post", 0, 0)
+			s.importLoggedDays(l)
+			s.maintain()
+			s.applyRules(forUser(lease.RuleReserve, "post", "boss", 2))
+			for i, features := range c.products {
+				s.apply(lease.SetProducts{Tenant: lease.DefaultTenant, Changes: []lease.ProductChange{{Vendor: "acme", Name: fmt.Sprint("kit", i), Features: features}}})
+			}
+			api := New(s)
+			api.progressEvery = 0
+
+			must(api.Renewal(t.Context(), inLoggedDays(&pb.RenewalRequest{Feature: "mesh"})))
+			next := must(api.Renewal(t.Context(), inLoggedDays(&pb.RenewalRequest{Feature: "post", ReportProgress: true})))
+			if skipped := next.Progress != nil; skipped != c.skips {
+				t.Errorf("the report about mesh has skipped the reservations of post: %v, want %v", skipped, c.skips)
+			}
+		})
+	}
+}
+
+func TestReservationOfALicensedFeatureIsNotTakenForAnUnknownPackage(t *testing.T) {
+	s := newEmptySite(t)
+	s.license("l", "acme", "cad", "1.0", 10)
+	l := s.unmirrored("acme", "27000@lic")
+	l.useOutside("mesh", 0, 0)
+	s.importLoggedDays(l)
+
+	for name, unknown := range map[string]bool{"cad": false, "kit": true} {
+		rule := forUser(lease.RuleReserve, name, "boss", 2)
+		rule.Vendor = "acme"
+		s.applyRules(rule)
+		for _, feature := range []string{"", "mesh"} {
+			warnings := s.rowsByFeature(inLoggedDays(&pb.RenewalRequest{Feature: feature}))["mesh"].Warnings
+			if strings.Contains(strings.Join(warnings, " "), "which no log has") != unknown {
+				t.Errorf("a reservation of %s, in a report about %q: %q", name, feature, warnings)
+			}
+		}
+	}
+}

@@ -48,8 +48,9 @@ func (s *survey) noteLoad(p *history.Piece) {
 			markBusy(u.Pool)
 		case u.Total.GetShortages() > 0 && !excluded:
 			if needs := slices.Sorted(maps.Keys(history.NeedOf(u).Likely)); len(needs) > 0 {
-				l := &s.find(u.Pool).load
-				l.denials = append(l.denials, idleDenial{day, int(u.Total.GetPeak()) + max(needs[0], 1), s.query.Rules != nil && !slices.Contains(p.WithoutRules, u.Pool)})
+				f := s.find(u.Pool)
+				reserves := f.rules != nil && !slices.Contains(p.WithoutRules, u.Pool)
+				f.load.denials = append(f.load.denials, idleDenial{day, int(u.Total.GetPeak()) + max(needs[0], 1), reserves})
 			}
 		}
 	}
@@ -74,8 +75,8 @@ func (s *survey) contradictions(x *row) (days []history.Range) {
 	return days
 }
 
-// seatsOfSmallestPool returns how many seats a request could get from each pool of a row. If nobody has entered them, only the
-// peak is known to exist.
+// seatsOfSmallestPool returns how many seats a request could get from each pool of a row. If no license, mirror or product
+// states the seats, it returns the peak, because at least that many exist.
 func (s *survey) seatsOfSmallestPool(x *row) (seats int) {
 	if !x.SeatsUnknown {
 		for _, c := range x.feature.licensed {

@@ -154,13 +154,24 @@ func (s *survey) rulesOf(features ...*featureUse) plan.Rules {
 // changedRules implements history.Query.Rules.
 func (s *survey) changedRules(p *hv1.Pool) *plan.Rules {
 	f := s.find(p)
-	if !f.rulesKnown && (s.feature == "" || s.trial == nil || p.Feature == s.feature) {
+	if !f.rulesKnown && s.needsRulesOf(p.Feature) {
 		if s.trial != nil || len(s.reservationsOf(f)) > 0 {
 			f.rules = new(s.rulesOf(f))
 		}
 		f.rulesKnown = true
 	}
 	return f.rules
+}
+
+// needsRulesOf reports whether the requested rows depend on the rules of a feature, whose need can take minutes to compute.
+func (s *survey) needsRulesOf(feature string) bool {
+	if s.feature == "" || s.feature == feature {
+		return true
+	}
+	if s.linked == nil {
+		s.linked = s.linkedTo(s.feature)
+	}
+	return s.trial == nil && s.linked[feature]
 }
 
 // reservedElsewhere reports whether the mirror of a feature's server shows no reservation for an owner, although that of another
