@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// This file lets the ledger count what a tenant has with and without a license.
+// This file lets the ledger count the seats of a tenant with and without a license.
 
 // maxWarningsOfAKind bounds the products, and the policy rules, that the warnings about one license name.
 const maxWarningsOfAKind = 10

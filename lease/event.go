@@ -89,7 +89,7 @@ type Event struct {
 	Wait time.Duration
 	// Capped is true in a Dequeued event if the request was waiting for a limit in the policy, and not for free seats.
 	Capped bool
-	// Returns is true in a Dequeued event if the request was waiting for requeued seats, which is no new demand.
+	// Returns is true in a Dequeued event if the request was waiting for requeued seats, so it does not count as new demand.
 	Returns bool
 	// External is set if the seats belong to a third-party license server, whoever granted them. If only the server's
 	// report shows the checkout, InstanceID is MirrorProjectPrefix and the mirror's name.

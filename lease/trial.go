@@ -22,8 +22,8 @@ const (
 )
 
 // TryChange applies a command that concerns a tenant, and reports its outcomes. It omits those that were due anyway,
-// unless the licenses of their feature change. The index must be higher than that of the last entry. TryChange modifies
-// the ledger, which must therefore be a copy.
+// unless the licenses of their feature change. It always omits a job that the policy already denies, because no license causes
+// that. The index must be higher than that of the last entry. TryChange modifies the ledger, which must therefore be a copy.
 func (ld *Ledger) TryChange(index uint64, tenant string, cmd Command, report func(Outcome, *Event)) *Refusal {
 	index = ld.playOut(index, tenant, func(Outcome, *Event) {})
 	type fate struct {

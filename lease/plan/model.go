@@ -164,7 +164,7 @@ func (x *measurement) fillsReservation(r *request) bool {
 	return x.idle != nil && r.last().served() && x.idle.Fills(&r.who.Principal, r.edition())
 }
 
-// change takes or gives back the seats of a request, and returns the highest one that it takes from the ladder.
+// change takes or releases the seats of a request, and returns the highest one that it takes from the ladder.
 func (x *measurement) change(request, seats int) (highest int) {
 	if r := &x.requests[request]; x.idle != nil {
 		if x.selection.has(r) {

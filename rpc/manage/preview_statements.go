@@ -86,9 +86,9 @@ func productStatements(p lease.Product) []string {
 	}
 	for _, d := range p.Ended {
 		if d.Value != 0 {
-			list = append(list, name+" is no longer in use"+startOf(d))
+			list = append(list, name+" is left out of reports"+startOf(d))
 		} else if d != p.Ended[0] {
-			list = append(list, name+" is in use again"+startOf(d))
+			list = append(list, name+" is included in reports again"+startOf(d))
 		}
 	}
 	for _, d := range p.Seats {

@@ -133,7 +133,7 @@ func (r recordedCalls) changeSettings() {
 	r.wantRow("ProductSet", `^product changed .*\+ product`, func() {
 		r.must(pb.NewPricesClient(api).ProductSet(ctx, &pb.ProductSetRequest{Products: []*pb.Product{{Vendor: "acme", Name: "Suite", Features: []string{"cad"}}}}))
 	})
-	r.command("ProductEnd", "^product changed .*no longer in use", "price", "remove-product", "Suite")
+	r.command("ProductEnd", "^product changed .*left out of reports", "price", "remove-product", "Suite")
 	r.wantRow("ProductRemove", "^product changed .*- product", func() {
 		r.must(pb.NewPricesClient(api).ProductRemove(ctx, &pb.ProductRemoveRequest{Vendor: "acme", Name: "Suite"}))
 	})

@@ -100,7 +100,7 @@ func TestDryRunOfEachCommandShowsTheChangeAndMakesNone(t *testing.T) {
 		"price set cad 200":                                                         "cost 200.00 today",
 		"price set Mesher 50":                                                       "costs 50.00",
 		"price remove cad":                                                          "have no price",
-		"price remove-product Mesher":                                               "is no longer in use",
+		"price remove-product Mesher":                                               "is left out of reports",
 		"kill --user ann":                                                           "1 running program loses its seat",
 		"kill --requeue --user ann":                                                 "does not come back if it lacks reacquire or runs with --on-lost term",
 		"kill --requeue --booking job":                                              "Booking job gives up 1 seat",
