@@ -28,6 +28,11 @@ func TestCalendarHasARowForEachChange(t *testing.T) {
 		e.Serial = fmt.Sprint(version, "-", start, "-", expiry)
 		return e
 	}
+	suite := func(start, expiry, cadSeats int) lease.Entitlement {
+		e := inVersion(validBetween(start, expiry, bundle("studio", 5, true, component("cad", cadSeats), component("paint", 1))), "1")
+		e.Serial = fmt.Sprint("studio-", start)
+		return e
+	}
 	type lines = []lease.Entitlement
 	for name, c := range map[string]struct {
 		installed lines
@@ -47,6 +52,8 @@ func TestCalendarHasARowForEachChange(t *testing.T) {
 		"a renewal":         {lines{withTwoGraceWeeks(cad("1", 0, 20, 10))}, newOrder("next", cad("2", 20, 385, 10)), "cad day 20: [1] [10] to [2] [10]"},
 		"an early renewal with a lower version": {lines{cad("2", 0, 20, 10)}, newOrder("next", cad("1", 13, 385, 10)),
 			"cad day 13: [2] [10] to [1 2] [10 10]\ncad day 20: [] [] to [1] [10] loses"},
+		"a renewal of a suite with a smaller component": {lines{suite(0, 20, 2)}, newOrder("next", suite(20, 385, 1)),
+			"cad day 20: [] [] to [1] [5] loses\npaint day 20: [] [] to [1] [5]\nstudio day 20: [] [] to [1] [5]"},
 		"a top-up":       {lines{cad("1", 0, 200, 10)}, newOrder("next", cad("1", 0, 400, 2)), "cad day 0: [1] [10] to [1] [12]"},
 		"the same seats": {lines{cad("1", 0, 200, 10)}, newOrder("base", cad("1", 0, 200, 10)), ""},
 		"a higher version that expires first": {lines{cad("1", 0, 400, 2)}, newOrder("base", cad("2", 0, 30, 2)),

@@ -143,6 +143,11 @@ func TestPreviewOfAPolicyNamesTheBookingsWhoseUserItExcludes(t *testing.T) {
 	}
 	const text = `"text":"exclude:\n  - {feature: render, user: ann}\n"`
 	wantText(t, "an exclusion", s.look("/v1/policy/check", text).affected(), "booking_denied 1 [ann0]")
+
+	rule := lease.Rule{Kind: lease.RuleExclude, Feature: "render", Who: lease.Subject{Type: lease.SubjectUser, Name: "ann"}}
+	s.apply(lease.ApplyPolicy{Expected: lease.AnyVersion, Policy: lease.Policy{Tenant: "default", Rules: []lease.Rule{rule}}})
+	wantText(t, "a larger license", s.look("/v1/licenses/check", s.file("default", 9, "")).affected(), "")
+	wantText(t, "a second exclusion", s.look("/v1/policy/check", `"text":"exclude:\n  - {feature: render, user: \"*\"}\n"`).affected(), "booking_denied 1 [bob1]")
 }
 
 func TestPreviewNamesOnlyWhatItsCallerMayList(t *testing.T) {

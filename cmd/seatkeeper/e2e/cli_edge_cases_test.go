@@ -71,6 +71,7 @@ var commandCases = []struct {
 	{"unknown handle", `seatkeeper kill 14`, 1, []string{"no lease matches handle 14; the handles in use include 101"}},
 	{"same license again", `seatkeeper license apply "$LICENSE"`, 0, []string{"err: .*already installed", "^sample-1"}},
 	{"license dry run", `seatkeeper license apply "$LICENSE" --dry-run`, 0, []string{`\Alicense \S+ of tenant default is already installed; unchanged\n\z`}},
+	{"license dry run as CSV", `seatkeeper license apply "$LICENSE" --dry-run -o csv 2>/dev/null`, 0, []string{`\AFEATURE,FROM,[^\n]*\n\z`}},
 	{"missing policy is applied again", `seatkeeper policy show | seatkeeper policy apply -`, 0, []string{"policy of tenant default"}},
 	{"policy is applied again", `echo 'max: [{feature: cad, user: "007", seats: 1}]' | seatkeeper policy apply - >/dev/null
 		for format in table yaml json; do seatkeeper policy show -o $format | seatkeeper policy apply -; done | grep -c 'already up to date'`, 0, []string{"^3$"}},

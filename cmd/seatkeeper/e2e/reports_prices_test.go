@@ -89,6 +89,10 @@ func TestPricesCanBeSetImportedAndRemovedWithTheCLI(t *testing.T) {
 		wantCost(true)
 		s.expect(t, cli.ExitError1, "price remove-product Viewer", "no product")
 		s.expect(t, cli.ExitOK, "price products --all", "removed on")
+		renamed := writeTempFile(t, "renamed.csv", "daemon,product,features,seats\nother,Viewer 2,view,2\n")
+		s.expect(t, cli.ExitOK, "price import --dry-run "+renamed, `may repeat the stored product "Viewer"`, "--erase")
+		onServer := writeTempFile(t, "server.csv", "daemon,product,features,seats,server\nother,Viewer,view,2,lic1\n")
+		s.expect(t, cli.ExitOK, "price import --dry-run "+onServer, "may repeat") // to replace it would erase its closed months
 		s.expect(t, cli.ExitOK, "price remove-product Viewer --erase", "also from closed months")
 		wantCost(false)
 

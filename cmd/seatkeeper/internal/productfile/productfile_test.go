@@ -30,6 +30,9 @@ func describe(text string) string {
 		if r.Renewal != 0 {
 			row += " " + r.Renewal.Time().Format(time.DateOnly)
 		}
+		if r.Named != nil {
+			row += fmt.Sprint(" named=", *r.Named)
+		}
 		rows = append(rows, row)
 	}
 	return strings.Join(rows, "; ")
@@ -75,6 +78,7 @@ func TestNumberAndDateFormatsAreInferredFromAllRowsOfACSVFile(t *testing.T) {
 		"product,renewal\na,02/02/2027\nb,never\nc,2027年3月1日":   "a[a] 2027-02-02; b[b]; c[c] 2027-03-01",
 		"product,renewal\na,\"Monday, March 1, 2027\"":          "a[a] 2027-03-01",
 		"product,renewal\na,2027-03-01T23:00:00-08:00":          "a[a] 2027-03-01",
+		"product,Named\na,Y\nb,N\nc,":                           "a[a] named=true; b[b] named=false; c[c]",
 		"feature,seats\ncad,0":                                  "cad[cad] 0x",
 		"name,product,features\nann,Total,sum\nx,'=1+1,'-f":     "Total[sum]; =1+1[-f]",
 		"vendor,product,seats\nx,a,1\nx Total,,1\ny,b,2\n,,3\n": "a[a] 1x; b[b] 2x",

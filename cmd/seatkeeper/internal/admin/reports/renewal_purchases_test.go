@@ -57,3 +57,12 @@ func TestRenewalNotesAreNotWrappedInsideAnOption(t *testing.T) {
 		t.Error(out)
 	}
 }
+
+func TestRenewalTableShowsTheCostOfARowOfWhichOnlySomeVersionsHaveAPrice(t *testing.T) {
+	merged := &pb.RenewalPool{Vendor: "acme", Feature: "view", Seats: 8, Peak: 4, ObservedDays: 30, AnnualCost: new(360.0)}
+	h := &historyServer{renewal: &pb.RenewalResponse{From: "2026-01-01T00:00:00Z", To: "2026-12-26T00:00:00Z", Coverage: &pb.Coverage{},
+		Pools: []*pb.RenewalPool{merged}}}
+	if _, out, _ := h.run(t, "usage renewal"); !regexp.MustCompile(`(?s) COST .*\nview [^\n]* 360\.00 .*Total yearly cost: 360\.00`).MatchString(out) {
+		t.Error(out)
+	}
+}
