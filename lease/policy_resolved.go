@@ -171,6 +171,12 @@ func NewIdleSeats(p Policy, reserved []Reserved, counted func(Edition) bool) *Id
 	return x
 }
 
+// Reset gives back all seats. It keeps what it has learned about the clients, because matching them is the costly part.
+func (x *IdleSeats) Reset() {
+	clear(x.held)
+	x.stale = true
+}
+
 // SeatsIn returns the seats that a reservation holds in some pools.
 func (r *Reserved) SeatsIn(counted func(Edition) bool) (seats int) {
 	for _, h := range r.Held {

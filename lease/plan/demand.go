@@ -74,7 +74,10 @@ type demand struct {
 	trueDenials int
 }
 
-func (h *history) demand(how reading) *demand {
+func (h *history) demand(how reading) *demand { return h.joinRetries(how).prepare() }
+
+// joinRetries returns a demand whose requests can be counted, but not yet replayed.
+func (h *history) joinRetries(how reading) *demand {
 	next, trueDenials := h.retries(how)
 	isRetry := make([]bool, len(next))
 	count := len(next)
@@ -105,10 +108,15 @@ func (h *history) demand(how reading) *demand {
 		d.requests = append(d.requests, request{who: first.who, tries: tries[start:], job: last.instance != 0, final: last,
 			work: work{max(0, last.held-last.linger), last.linger, last.returned}})
 	}
+	return d
+}
+
+// prepare sorts the requests and learns from them what a replay needs. It returns its receiver.
+func (d *demand) prepare() *demand {
 	// A request that began with an irrelevant denial starts at its next attempt, which can change the order.
 	slices.SortStableFunc(d.requests, func(a, b request) int { return cmp.Compare(a.first().at, b.first().at) })
 	d.findBatchRequests()
-	d.habits = learnHabits(d.requests, h.people)
+	d.habits = learnHabits(d.requests, d.people)
 	d.drawWork(0)
 	return d
 }

@@ -11,10 +11,11 @@ import (
 // would therefore have refused the request, and every larger pool would have served it. One pass over the requests thus
 // answers the question for all pool sizes. The answer is exact if each request is for one seat and leaves when it is refused.
 type ladder struct {
-	inUse int
-	top   int      // the highest seat that has ever been handed out
-	free  seatHeap // the free seats up to top
-	held  map[int][]seatRange
+	inUse  int
+	top    int           // the highest seat that has ever been handed out
+	free   seatHeap      // the free seats up to top
+	held   [][]seatRange // has an entry for each owner
+	owners []int         // those who hold seats, and some who no longer do
 }
 
 // seatRange is the seats after "below", up to and including "top".
@@ -56,9 +57,7 @@ func (l *ladder) take(owner, count int) (highest int) {
 		count -= r.size()
 		highest = r.top
 	}
-	if l.held == nil {
-		l.held = map[int][]seatRange{}
-	}
+	l.owners = append(l.owners, owner)
 	l.held[owner] = held
 	return highest
 }
@@ -79,17 +78,16 @@ func (l *ladder) release(owner, count int) {
 		l.free = append(l.free, r)
 		heap.Fix(&l.free, len(l.free)-1) // Push would allocate
 		if last.size() == 0 {
-			l.held[owner] = slices.Delete(held, len(held)-1, len(held))
-		}
-		if len(l.held[owner]) == 0 {
-			delete(l.held, owner)
+			l.held[owner] = held[:len(held)-1]
 		}
 	}
 }
 
 func (l *ladder) highestOwner() (owner int) {
+	l.owners = slices.DeleteFunc(l.owners, func(owner int) bool { return len(l.held[owner]) == 0 })
 	highest := 0
-	for candidate, held := range l.held {
+	for _, candidate := range l.owners {
+		held := l.held[candidate]
 		if top := held[len(held)-1].top; top > highest {
 			owner = candidate
 			highest = top

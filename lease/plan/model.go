@@ -34,8 +34,8 @@ func NewModel(in *Input) (m *Model, err error) {
 	for how := range highest + 1 {
 		m.readings[how] = m.readings[likely]
 		if how == likely || h.leases != len(h.attempts) {
-			if d := h.demand(how); how == likely || len(d.requests) != len(m.readings[likely].requests) {
-				m.readings[how] = d
+			if d := h.joinRetries(how); how == likely || len(d.requests) != len(m.readings[likely].requests) {
+				m.readings[how] = d.prepare()
 			}
 		}
 	}
@@ -97,7 +97,11 @@ const manyDraws = 5
 
 // Need returns the needs of the selected requests.
 func (m *Model) Need(ctx context.Context, sel Selection) (Need, error) {
+	x := &measurement{selection: sel}
+	x.reserve(m.policy, m.reserved)
+
 	var curves [highest + 1]Curve
+	var requests []request
 	for how, all := range m.readings {
 		if reading(how) != likely && all == m.readings[likely] {
 			curves[how] = curves[likely]
@@ -106,14 +110,14 @@ func (m *Model) Need(ctx context.Context, sel Selection) (Need, error) {
 		curves[how] = Curve{}
 		for round := 0; round < Weight; {
 			d := *all
-			d.requests = slices.Clone(all.requests)
+			requests = append(requests[:0], all.requests...)
+			d.requests = requests
 			weight := 1
 			if d.drawWork(round) < manyDraws {
 				weight = Weight
 			}
 			d.liftLimit(reading(how))
-			x := &measurement{demand: &d, selection: sel, curve: curves[how], weight: int64(weight)}
-			x.reserve(m.policy, m.reserved)
+			x.begin(&d, curves[how], weight)
 			d.requests = slices.DeleteFunc(d.requests, func(r request) bool { return r.tries == nil || !sel.has(&r) && !x.fillsReservation(&r) })
 			if m.stock == nil {
 				x.runAsRecorded()
@@ -148,6 +152,15 @@ func (x *measurement) reserve(policy lease.Policy, reserved []lease.Reserved) {
 	}
 	if x.reserved > 0 {
 		x.idle = lease.NewIdleSeats(policy, reserved, selected)
+	}
+}
+
+// begin starts a round in which no seat is in use.
+func (x *measurement) begin(d *demand, curve Curve, weight int) {
+	*x = measurement{demand: d, curve: curve, weight: int64(weight), selection: x.selection, reserved: x.reserved, idle: x.idle}
+	x.ladder.held = make([][]seatRange, len(d.requests))
+	if x.idle != nil {
+		x.idle.Reset()
 	}
 }
 
