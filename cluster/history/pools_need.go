@@ -205,6 +205,7 @@ func (x *needReader) queryOf(day lease.Date) (q spanQuery, wanted bool) {
 			q.to = max(q.to, in.To)
 		}
 	}
+	q.recent, q.features = f.recent, f.features
 	q.where = func(w where) where { return w.ofPools(&f, true) }
 	return q, len(f.features) > 0
 }

@@ -44,6 +44,7 @@ func (r *Reader) withPools(q *Query, p *Piece, head *hv1.Summary, hasRecords boo
 	if again.features == nil {
 		return p, nil
 	}
+	again.recent = &q.lastDays
 	recorded, err := r.pieceOfRecords(&again, p.From(), p.To())
 	if err != nil {
 		return nil, err

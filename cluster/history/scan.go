@@ -23,8 +23,9 @@ type Filter struct {
 	ExceptUsers []string
 	// Excepted, unless nil, receives the names in ExceptUsers for which a record was left out.
 	Excepted map[string]bool
-	features []string // unless nil, only these features match
-	holders  string   // see Reader.findHolders
+	features []string      // unless nil, only these features match
+	holders  string        // see Reader.findHolders
+	recent   *recentLeases // nil unless there are features
 }
 
 func (f *Filter) selectsHolders() bool { return f.User+f.Host+f.Project != "" }

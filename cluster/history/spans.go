@@ -30,6 +30,9 @@ type spanQuery struct {
 	jobs bool
 	// unserved is the periods that only the records of a log count in.
 	unserved Ranges
+	// If recent is set, the records may come from there. The features are then those that "where" selects.
+	recent   *recentLeases
+	features []string
 }
 
 // spans visits spans in descending order of their ends. The live leases count as ending now.
@@ -115,7 +118,7 @@ func (r *Reader) spans(q spanQuery, visit func(span) error) error {
 	if q.day == DayOf(r.at.Date) {
 		w = w.and("(+log_index < 0 OR (+date, +log_index) <= (?, ?))", r.at.Date, r.at.Index)
 	}
-	if err := r.leases(q.columns, q.where(w), true, visitRecord); err != nil {
+	if err := r.storedLeases(&q, q.where(w), visitRecord); err != nil {
 		return err
 	}
 	visitSince(0)

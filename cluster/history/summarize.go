@@ -26,6 +26,8 @@ type Query struct {
 	// server, or nil if they do not change its need.
 	Pools bool
 	Rules func(*hv1.Pool) *plan.Rules
+
+	lastDays recentLeases
 }
 
 // Piece is the usage of a period within one UTC day.
@@ -369,7 +371,7 @@ func (r *Reader) tallyUsage(q *Query, from, to lease.Date, scopes []Scope) (*tal
 		return nil, nil, err
 	}
 	return t, p, r.spans(spanQuery{
-		day: day, from: from, to: to, columns: usageColumns, unserved: p.window.unserved,
+		day: day, from: from, to: to, columns: usageColumns, unserved: p.window.unserved, recent: f.recent, features: f.features,
 		// The part of a shared seat that falls to a holder depends on the other holders, so those are read too.
 		where: func(w where) where { return w.ofPools(f, true).ofHolders(f, "shared_seat OR shared_payment") },
 		live: func(l *hv1.Lease) bool {
