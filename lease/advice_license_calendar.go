@@ -29,7 +29,8 @@ type EditionChange struct {
 	// Before describes today. Without and After describe the date From, without and with the license.
 	Before, Without, After EditionSeats
 	InUse                  int
-	// Loses is true if some requests find fewer seats with the license than without it, or if it fails to renew seats.
+	// Loses is true if some requests find fewer seats with the license than without it, or if it fails to renew seats and
+	// there are none without it.
 	Loses bool
 	// Omitted is true if the edition expires together with seats that the license renews, and no seat of it remains.
 	Omitted bool
@@ -226,9 +227,12 @@ func (c *seatCalendar) addEdition(k editionKey, list periods) {
 		shrinks := replaces && lossOf(&previous.Without, &row.After).seats() > 0
 		news = news || shrinks || replaces && !maps.Equal(row.After.kinds, previous.After.kinds)
 		previous = row
-		row.Loses = row.Loses || shrinks
-		if lapse != 0 && list.on(lapse) == &list[i] && (!p.cutShort || p.at == lapse) {
-			news, row.Loses, row.Omitted = true, true, omitted && row.After.Seats == 0
+		// A renewal is measured against the expiring seats only if there are no others to compare it with.
+		if row.Without.Seats == 0 && !row.Without.Uncounted {
+			row.Loses = shrinks
+			if lapse != 0 && list.on(lapse) == &list[i] && (!p.cutShort || p.at == lapse) {
+				news, row.Loses, row.Omitted = true, true, omitted && row.After.Seats == 0
+			}
 		}
 		if news {
 			rows = append(rows, row)

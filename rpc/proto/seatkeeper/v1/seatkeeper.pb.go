@@ -3563,7 +3563,7 @@ type EditionChange struct {
 	Omitted bool `protobuf:"varint,9,opt,name=omitted,proto3" json:"omitted,omitempty"`
 	// The seats that are valid on the date `from` without the file.
 	Without *EditionSeats `protobuf:"bytes,10,opt,name=without,proto3" json:"without,omitempty"`
-	// True if some requests find fewer seats with the file than without it, or if the file fails to renew seats.
+	// True if some requests find fewer seats with the file than without, or if it fails to renew the last seats.
 	Loses         bool `protobuf:"varint,11,opt,name=loses,proto3" json:"loses,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
