@@ -45,7 +45,7 @@ func TestPricesAndProductsAreInSnapshots(t *testing.T) {
 		{Tenant: "lab", PriceKey: pro, Cents: 300, History: lease.Timeline{from(300)}},
 	}
 	products := []lease.Product{{Tenant: "lab", Vendor: "acme", Server: "lic1", Name: "Design Suite", Features: []string{"cad"},
-		Renewal: 7, Seats: lease.Timeline{from(0)}, Price: lease.Timeline{from(5)}}}
+		Renewal: 7, Seats: lease.Timeline{from(0)}, Price: lease.Timeline{from(5)}, Ended: lease.Timeline{{Value: 1}, from(0)}}}
 	restored.Read(func(ld *lease.Ledger) {
 		if got := ld.Prices("lab"); !reflect.DeepEqual(got, prices) {
 			t.Errorf("prices after a restore: %v, want %v", got, prices)

@@ -156,7 +156,7 @@ func TestNumberOfDatedEntriesInPriceHistoriesIsLimited(t *testing.T) {
 
 	w = newWorld(t)
 	var changes []lease.ProductChange
-	for i := range int64(lease.MaxAllDates / lease.MaxProducts / 2) {
+	for i := range int64(lease.MaxAllDates/lease.MaxProducts/2 - 1) { // the start of a product takes two entries
 		changes = manyProducts(i)
 		w.must(lease.SetProducts{Tenant: "lab", From: startDate + lease.Date(i), Changes: changes})
 	}

@@ -2,6 +2,7 @@ package lease_test
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -94,4 +95,46 @@ func TestProductsAreLimitedPerTenantAndInTotal(t *testing.T) {
 		}
 		w.mustRefuse(lease.Invalid, setProducts("lab", extra))
 	}
+}
+
+func TestNewProductHasAStartFromLogVersion10(t *testing.T) {
+	for version, want := range map[uint32]string{9: "true true", 10: "false false"} {
+		w := newWorldAt(t, version)
+		dated := setProducts("lab", product("A", 1, "cad"))
+		dated.From = startDate
+		w.must(dated)
+		w.wait(2 * day)
+		w.must(setProducts("lab", product("B", 1, "cad")))
+		products := w.Products("lab")
+		w.equalText("in the past", fmt.Sprint(products[0].OwnedBefore(startDate), products[1].OwnedBefore(startDate)), want)
+	}
+}
+
+func TestProductSucceedsOnlyThoseOfItsVendorAndServer(t *testing.T) {
+	for _, c := range []struct {
+		oldServer, vendor, server string
+		succeeds                  bool
+	}{{"lic1", "acme", "lic1", true}, {"lic1", "acme", "", true}, {"", "acme", "lic1", true}, {"lic1", "acme", "lic2", false}, {"", "zeta", "", false}} {
+		w := newWorld(t)
+		old, next := product("Old", 1, "cad"), product("New", 1, "cad")
+		old.Server, next.Vendor, next.Server = c.oldServer, c.vendor, c.server
+		w.must(setProducts("lab", old))
+		w.wait(2 * day)
+		w.must(setProducts("lab", next))
+		hasStart := slices.ContainsFunc(w.Products("lab"), func(p lease.Product) bool { return !p.OwnedBefore(startDate) })
+		w.equalText(fmt.Sprint(c), hasStart, c.succeeds)
+	}
+}
+
+func TestProductThatStartsLaterHasNotEnded(t *testing.T) {
+	w := newWorld(t)
+	future := setProducts("lab", product("A", 1, "cad"))
+	future.From = startOf(time.June, 1)
+	w.must(future)
+	p := w.Products("lab")[0]
+	w.equalText("today", fmt.Sprint(p.OwnedBefore(startDate+1), p.EndedBefore(startDate+1)), "false false")
+	w.equalText("on its first day", p.OwnedBefore(future.From+1), true)
+
+	w.must(setProducts("lab", lease.ProductChange{Vendor: "acme", Name: "A", End: true}))
+	w.equalText("products after its removal", len(w.Products("lab")), 0)
 }

@@ -84,10 +84,14 @@ func productStatements(p lease.Product) []string {
 	if p.Named {
 		list = append(list, name+" has seats for named users")
 	}
-	for _, d := range p.Ended {
-		if d.Value != 0 {
+	for i, d := range p.Ended {
+		switch {
+		case i == 0:
+		case d == p.Start():
+			list = append(list, name+" is in use"+startOf(d))
+		case d.Value != 0:
 			list = append(list, name+" is no longer in use"+startOf(d))
-		} else if d != p.Ended[0] {
+		default:
 			list = append(list, name+" is in use again"+startOf(d))
 		}
 	}

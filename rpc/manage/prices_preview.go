@@ -115,7 +115,8 @@ func (h *pricesService) tryProducts(ctx context.Context, cmd lease.SetProducts) 
 		old, previous := find(before, x)
 		p, product := find(after, x)
 		response.Changes = append(response.Changes, &pb.ProductChange{Product: product, Previous: previous, Unchanged: reflect.DeepEqual(old, p)})
-		response.KeepsOldPrice = response.KeepsOldPrice || keepsOldValue(old.Price, p.Price) || keepsOldValue(old.Seats, p.Seats)
+		succeeds := previous == nil && cmd.From == 0 && p.Start().From != 0
+		response.KeepsOldPrice = response.KeepsOldPrice || succeeds || keepsOldValue(old.Price, p.Price) || keepsOldValue(old.Seats, p.Seats)
 		stored, changed = append(stored, old), append(changed, p)
 		was, is = append(was, productStatements(old)...), append(is, productStatements(p)...)
 	}

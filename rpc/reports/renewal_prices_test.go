@@ -105,3 +105,57 @@ func TestEndedPriceOfAVersionGivesWayToThatOfItsFeature(t *testing.T) {
 	s.changePrice("cad", "1.0", lease.PriceChange{End: true})
 	s.want("100", s.row(&pb.RenewalRequest{}).GetPrice())
 }
+
+func TestNewProductIsNotChargedForTheTimeBeforeIt(t *testing.T) {
+	type step func(*site)
+	set := func(from lease.Date, x lease.ProductChange) step {
+		x.Vendor = "acme"
+		return func(s *site) {
+			s.apply(lease.SetProducts{Tenant: lease.DefaultTenant, From: from, Changes: []lease.ProductChange{x}})
+		}
+	}
+	buy := func(name string, cents int64, from lease.Date, features ...string) step {
+		return set(from, lease.ProductChange{Name: name, Features: features, Seats: new(int64(10)), Cents: &cents})
+	}
+	old := buy("Old", 1200_00, 0, "mesh")
+	successor := func(from lease.Date) step { return buy("New", 2400_00, from, "mesh", "post") }
+	end, erase := set(0, lease.ProductChange{Name: "Old", End: true}), set(0, lease.ProductChange{Name: "Old", Remove: true})
+	later := func(s *site) { s.Pass(48 * time.Hour) }
+	for name, test := range map[string]struct {
+		steps    []step
+		february float64
+	}{
+		"a successor with a start date":        {[]step{old, later, end, successor(march + hour)}, 1000},
+		"a successor without one":              {[]step{old, end, successor(0)}, 1000},
+		"a successor with the same features":   {[]step{old, later, end, buy("New", 2400_00, 0, "mesh")}, 1000},
+		"the old product is removed last":      {[]step{old, later, successor(0), end}, 1000},
+		"the old product is erased":            {[]step{old, later, successor(0), erase}, 2000},
+		"a start date outlasts an erasure":     {[]step{old, later, successor(march + hour), erase}, 0},
+		"a first product with a start date":    {[]step{successor(march + hour)}, 0},
+		"a start date is corrected":            {[]step{successor(march + hour), successor(february)}, 2000},
+		"tiers that are entered on one day":    {[]step{old, successor(0)}, 3000},
+		"a later product with other features":  {[]step{old, later, buy("Post", 2400_00, 0, "post")}, 3000},
+		"a successor that is imported again":   {[]step{old, end, successor(0), later, successor(0)}, 1000},
+		"a successor that ends and comes back": {[]step{old, end, successor(0), later, set(0, lease.ProductChange{Name: "New", End: true}), successor(0)}, 1000},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newEmptySite(t)
+			l := s.unmirrored("acme", "")
+			l.everyDay("mesh", 1, 9*hour)
+			l.everyDay("post", 1, 9*hour)
+			s.importFebruary(l)
+			for _, step := range test.steps {
+				step(s)
+			}
+
+			_, answer := s.renewal(inFebruary(&pb.RenewalRequest{CostBy: "user"}))
+			var total float64
+			for _, c := range answer.Costs {
+				total += c.Cost
+			}
+			if total != test.february {
+				t.Errorf("February costs %v, want %v", total, test.february)
+			}
+		})
+	}
+}

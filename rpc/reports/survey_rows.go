@@ -79,7 +79,7 @@ func (s *survey) rows(date lease.Date) (all []*row) {
 		}
 	}
 	// A product that names its server takes its features first. A higher tier, which has more features, precedes a lower one.
-	products := slices.DeleteFunc(slices.Clone(s.products), func(p lease.Product) bool { return p.EndedBefore(date) })
+	products := slices.DeleteFunc(slices.Clone(s.products), func(p lease.Product) bool { return !p.OwnedBefore(date) })
 	slices.SortStableFunc(products, func(a, b lease.Product) int {
 		priceOfA, _ := a.PriceBefore(s.today)
 		priceOfB, _ := b.PriceBefore(s.today)

@@ -96,7 +96,7 @@ func (c *catalog) replacedBy(products []*pb.Product) (replaced []*pb.Product) {
 				break
 			}
 			samePlace := p.Vendor == old.Vendor && (p.Server == old.Server || p.Server == "" || old.Server == "")
-			if wrongVendor || samePlace && slices.Equal(slices.Sorted(slices.Values(p.Features)), old.Features) {
+			if wrongVendor || samePlace && old.Ended == "" && slices.Equal(slices.Sorted(slices.Values(p.Features)), old.Features) {
 				c.a.Warnf("%q may repeat the stored product %s; if so, remove that with `seatkeeper price remove-product PRODUCT --vendor VENDOR --server SERVER --erase`",
 					p.Name, identify(old))
 				break
