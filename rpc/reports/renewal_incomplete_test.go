@@ -2,7 +2,9 @@ package reports
 
 import (
 	"fmt"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/seatkeeper/seatkeeper/cluster/history"
 	"github.com/seatkeeper/seatkeeper/lease"
@@ -152,4 +154,96 @@ func TestDenialWithoutASeatInUseCostsOnlyTheDaysThatItPutsInDoubt(t *testing.T) 
 			})
 		})
 	}
+}
+
+func TestDenialIsComparedWithTheSeatsOfItsDay(t *testing.T) {
+	const complete, incomplete = "75 75", "45 45" // the observed days of mesh and post
+	enter := func(s *site, seats int64, from lease.Date) {
+		s.apply(lease.SetProducts{Tenant: lease.DefaultTenant, From: from,
+			Changes: []lease.ProductChange{{Vendor: "acme", Name: "mesh", Features: []string{"mesh"}, Seats: &seats}}})
+	}
+	mirror := func(seats ...int) func(*site) {
+		return func(s *site) { s.mirrorMesh(seats...) }
+	}
+	tests := map[string]struct {
+		// The seats that seem to be in use during a month without checkouts, and the peaks before and after it.
+		open, before, after int
+		seats               func(*site)
+		want                string
+	}{
+		"more seats were entered later":  {2, 2, 6, func(s *site) { enter(s, 2, loggedDay(0)); enter(s, 6, loggedDay(60)) }, complete},
+		"fewer seats were entered later": {2, 2, 2, func(s *site) { enter(s, 6, loggedDay(0)); enter(s, 2, loggedDay(60)) }, incomplete},
+		"the entered seats start later":  {2, 2, 6, func(s *site) { enter(s, 6, loggedDay(60)) }, complete},
+		"a later mirror has more seats":  {2, 2, 6, mirror(6), complete},
+		"a later mirror has fewer seats": {2, 6, 2, mirror(2), complete},
+		"the seats are unknown":          {2, 6, 6, func(*site) {}, complete},
+		"no version is full":             {1, 2, 2, mirror(2, 18), incomplete},
+		"the small version is full":      {2, 10, 10, mirror(18, 2), complete},
+		"the same with entered seats":    {2, 10, 10, func(s *site) { s.mirrorMesh(18, 2); enter(s, 20, 0) }, complete},
+		"half of the seats are open":     {10, 2, 2, func(s *site) { enter(s, 20, 0) }, incomplete},
+		"all seats but one are open":     {19, 2, 2, func(s *site) { s.mirrorMesh(20); enter(s, 20, 0) }, incomplete},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			s := newEmptySite(t)
+			l := s.mirror("acme", "27000@lic", map[string]int{"post": 20})
+			test.seats(s)
+			l.useOutside("mesh", 20, 50)
+			l.useOutside("post", 20, 50)
+			l.hold("mesh", test.before, loggedDay(10)+15*hour, hour)
+			l.hold("mesh", test.open, loggedDay(19)+20*hour, 30*history.Day)
+			l.hold("mesh", test.after, loggedDay(70)+15*hour, hour)
+			l.denyOn("mesh", 1, 25, 30, 35)
+			s.importLoggedDays(l)
+			s.eachSource(func() {
+				rows := s.rowsByFeature(inLoggedDays(&pb.RenewalRequest{}))
+				s.want(test.want, rows["mesh"].ObservedDays, rows["post"].ObservedDays)
+			})
+		})
+	}
+}
+
+func TestDenialIsComparedWithTheMirroredSeatsOfItsDay(t *testing.T) {
+	for _, test := range []struct {
+		then, now int
+		blamed    bool
+	}{{2, 6, false}, {6, 2, true}} {
+		s := newEmptySite(t)
+		s.mirrorMesh(test.then)
+		start := history.DayOf(lease.DateOf(s.Now())) + history.Day
+		s.Pass(20 * 24 * time.Hour)
+		s.mirrorMesh(test.now)
+		s.Pass(time.Hour)
+
+		l := &debugLog{Source: history.Source{Vendor: "acme", Mirror: "lic", Server: "27000@lic"}}
+		l.hold("mesh", test.then, start+hour, hour)
+		l.hold("mesh", 2, start+20*hour, 15*history.Day)
+		l.deny("mesh", "late", start+10*history.Day+hour)
+		l.hold("mesh", 1, start+16*history.Day+hour, hour)
+		s.importRecords(l.Source, l.records, start, start+17*history.Day, "mesh")
+		s.eachSource(func() {
+			warnings := s.row(&pb.RenewalRequest{}).Warnings
+			s.want(fmt.Sprint(test.blamed), strings.Contains(fmt.Sprint(warnings), "shows no checkouts"))
+		})
+	}
+}
+
+// hold lets several jobs take a seat each.
+func (l *debugLog) hold(feature string, jobs int, from, length lease.Date) {
+	for i := range jobs {
+		l.use(feature, fmt.Sprint("job", i), from, length)
+	}
+}
+
+// mirrorMesh adds the seats of the versions 1, 2 and so on to the mirror of 27000@lic.
+func (s *site) mirrorMesh(seats ...int) {
+	claim := s.Apply(lease.ClaimMirror{Tenant: lease.DefaultTenant, Name: "lic", Process: "p", StaleAfter: time.Hour}).Claim
+	update := lease.UpdateMirror{Tenant: lease.DefaultTenant, Name: "lic", Claim: claim, Complete: true}
+	for i, total := range seats {
+		update.Pools = append(update.Pools, lease.ExternalChange{
+			ExternalKey:   lease.ExternalKey{Server: "27000@lic", Vendor: "acme", Feature: "mesh", Version: fmt.Sprint(i + 1)},
+			ExternalFacts: lease.ExternalFacts{Total: total}})
+	}
+	s.apply(update)
+	s.store.Persist()
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cluster/history"
 	hv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/history/v1"
+	"github.com/seatkeeper/seatkeeper/lease"
 )
 
 // A server denies a request for lack of seats only while seats are in use. This file finds the days on which a debug log
@@ -19,14 +20,17 @@ type load struct {
 	// busy has the days with a checkout, and those on which the report leaves out some records.
 	busy    history.Ranges
 	denials []idleDenial
+	peak    int // of the pieces so far
 }
 
 // idleDenial is a day with a denial for lack of seats, but without a checkout. Seats may seem to be in use, because a log that
 // hides checkouts also hides their check-ins.
 type idleDenial struct {
-	day      history.Range
-	seats    int  // enough for the smallest request beside the seats in use
-	reserves bool // seats includes those that the policy reserves
+	day         history.Range
+	inUse       int
+	earlierPeak int  // up to and including the day
+	need        int  // enough for the smallest request beside the seats in use
+	reserves    bool // need includes the seats that the policy reserves
 }
 
 // noteLoad records a piece of the history. It must also see the pieces that the report leaves out.
@@ -42,14 +46,18 @@ func (s *survey) noteLoad(p *history.Piece) {
 
 	excluded := s.exclusions.has((p.From() + p.To()) / 2)
 	for _, u := range p.Pools {
+		if !u.OfServer || u.Total.GetPeak()+u.Total.GetCheckouts()+u.Total.GetShortages() == 0 {
+			continue
+		}
+		l, inUse := &s.find(u.Pool).load, int(u.Total.GetPeak())
+		l.peak = max(l.peak, inUse)
 		switch {
-		case !u.OfServer:
 		case u.Total.GetCheckouts() > 0:
 			markBusy(u.Pool)
 		case u.Total.GetShortages() > 0 && !excluded:
 			if needs := slices.Sorted(maps.Keys(history.NeedOf(u).Likely)); len(needs) > 0 {
-				l := &s.find(u.Pool).load
-				l.denials = append(l.denials, idleDenial{day, int(u.Total.GetPeak()) + max(needs[0], 1), s.query.Rules != nil && !slices.Contains(p.WithoutRules, u.Pool)})
+				reserves := s.query.Rules != nil && !slices.Contains(p.WithoutRules, u.Pool)
+				l.denials = append(l.denials, idleDenial{day, inUse, l.peak, needs[0], reserves})
 			}
 		}
 	}
@@ -62,40 +70,77 @@ func (s *survey) contradictions(x *row) (days []history.Range) {
 		return nil
 	}
 	byPolicy := s.reservedByPolicy(x)
-	free := s.seatsOfSmallestPool(x) - max(byPolicy, s.reservedOnServer(x))
+	reserved := max(byPolicy, s.reservedOnServer(x))
 	for _, d := range f.load.denials {
 		if d.reserves {
-			d.seats -= byPolicy
+			d.need -= byPolicy
 		}
-		if d.seats <= free && len(f.load.busy.Within(d.day)) == 0 {
+		// The need can be below the seats in use, because its model also gives seats to earlier denied requests.
+		wanted := max(d.need, d.inUse+1)
+		if wanted <= x.certainSeats(d, reserved)-reserved && len(f.load.busy.Within(d.day)) == 0 {
 			days = append(days, d.day)
 		}
 	}
 	return days
 }
 
-// seatsOfSmallestPool returns how many seats a request could get from each pool of a row. If nobody has entered them, only the
-// peak is known to exist.
-func (s *survey) seatsOfSmallestPool(x *row) (seats int) {
-	if !x.SeatsUnknown {
-		for _, c := range x.feature.licensed {
-			if c.Seats > 0 && (seats == 0 || c.Seats < seats) {
-				seats = c.Seats
-			}
-		}
+// certainSeats returns how many seats each pool of a row had at least on the day of a denial. A log does not say which pool
+// denied a request, so the smallest one counts.
+func (x *row) certainSeats(d idleDenial, reserved int) int {
+	from, to := d.day.Span()
+	if seats, recorded := x.feature.smallestRecordedPool(from, to); recorded {
 		return seats
 	}
 
-	known := false
+	seats, entered := x.enteredSeats(from, to)
+	switch {
+	case x.SeatsUnknown && entered:
+		return seats
+	case x.SeatsUnknown && d.inUse == 0:
+		return max(d.earlierPeak, 1)
+	case x.SeatsUnknown: // those in use may have been all seats of a version
+		return 0
+	case !entered: // today's seats may have been bought later, unless the log has already shown them
+		seats = max(d.earlierPeak, reserved+1)
+	}
+
+	today := 0
+	for _, c := range x.feature.licensed {
+		today = fewerSeats(today, c.Seats)
+	}
+	return min(seats, today)
+}
+
+// smallestRecordedPool returns the fewest seats that the history has for a pool of the feature between two dates.
+func (f *featureUse) smallestRecordedPool(from, to lease.Date) (seats int, recorded bool) {
+	for _, use := range f.pools {
+		for _, p := range use.capacity {
+			if p.from < to && from < p.to {
+				seats, recorded = fewerSeats(seats, int(p.seats)), true
+			}
+		}
+	}
+	return seats, recorded
+}
+
+// fewerSeats returns the smaller of two pools. It ignores an empty or uncounted one, which is never full.
+func fewerSeats(smallest, seats int) int {
+	if seats > 0 && (smallest == 0 || seats < smallest) {
+		return seats
+	}
+	return smallest
+}
+
+// enteredSeats returns the seats that the products of a pool had both at the start and at the end of a day.
+func (x *row) enteredSeats(from, to lease.Date) (seats int, entered bool) {
 	for _, tier := range x.tiers {
-		n, entered := tier.product.SeatsBefore(s.today)
-		seats += n
-		known = known || entered
+		p := tier.product
+		if first, known := p.SeatsBefore(from + 1); known && p.OwnedBefore(from+1) {
+			last, _ := p.SeatsBefore(to)
+			seats, entered = seats+min(first, last), true
+		}
 	}
-	if !known {
-		return max(int(x.feature.all.peak), 1)
-	}
-	return seats
+	return seats, entered
 }
 
 // incompleteTime returns the part of the logged time that denials contradict, and says so in the pool's row.
