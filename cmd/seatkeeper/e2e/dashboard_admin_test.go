@@ -125,7 +125,7 @@ func testConsoleLicense(t *testing.T, p *page, s *testCluster) {
 	p.waitForText("body", "is already installed, so nothing changed")
 	p.dropFile(s.cadLicense(t, "short", "default", "expiry: never\nvariant: pro"))
 	p.waitForText("#apply button", "Replace license")
-	p.waitForText("#apply .notes", "reduces cad from 20 to 10 seats")
+	p.waitForText("#apply .warning", "reduces cad from 20 to 10 seats")
 	p.checkAccessibility("dialog-licence-warnings")
 	p.press("Cancel")
 	p.open("overview")

@@ -146,9 +146,10 @@ func TestDashboardShowsTheEffectOfAChangeFirst(t *testing.T) {
 		p.waitForText("#apply [data-outcome=above_count] .warning", "2 running programs keep their seats above the licensed count")
 		p.checkAccessibility("dialog-impacts")
 		p.screenshot("dialog-impacts")
+		p.stopFollowing()
 		s.applyLicenseFile(t, "--replace", s.signFeatures(t, "m", entry("mesh", "1", 9)))
 		p.press("Replace license")
-		p.waitForText("#apply .error", "someone else has changed license m")
+		p.waitForText("#apply .error", "confirm again")
 		p.waitForText(`#apply [data-label="Without the file"]`, "9 seats")
 		p.press("Cancel")
 		if total := s.pool(t, "mesh").Total; total != 9 {

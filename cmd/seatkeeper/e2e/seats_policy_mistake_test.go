@@ -72,7 +72,7 @@ func TestDashboardShowsWhoWouldBeDeniedBeforeAPolicyIsApplied(t *testing.T) {
 	p.waitForText(".editor .checked", deniesMia)
 	s.checkout(t, "lens", "ann", "ws2")
 	p.press("Apply")
-	p.waitForText("#apply [data-level=warn]", "2 current holders (ann@ws2, mia@ws1)")
+	p.waitForText("#apply .warning", "2 current holders (ann@ws2, mia@ws1)")
 	p.checkLightAndDark("dialog-policy-warning")
 	p.confirmDialog("apply")
 }
