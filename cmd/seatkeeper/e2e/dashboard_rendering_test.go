@@ -143,9 +143,9 @@ func TestDashboardNamesTheTenantOfFeaturesWithTheSameName(t *testing.T) {
 	p.press("No free seat: ")
 	for text, to := range map[string]string{
 		"cad 1.0 of tenant acme":     "#feature?name=cad&tenant=acme",
-		"cad 1.0 of tenant default":  "#feature?name=cad",
+		"cad 1.0 of tenant default":  "#feature?name=cad&tenant=default",
 		"of tenant acme":             "#licenses",
-		"mesh 1.0 of tenant default": "#feature?name=mesh",
+		"mesh 1.0 of tenant default": "#feature?name=mesh&tenant=default",
 	} {
 		p.waitForText(`.findings a[href="`+to+`"]`, text)
 	}

@@ -10,6 +10,9 @@ import (
 	"github.com/chromedp/chromedp/kb"
 
 	"github.com/seatkeeper/seatkeeper/cluster"
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/client"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
 // interceptOnce replaces the next change to a path with a script. The script can call send to make the request.
@@ -59,6 +62,12 @@ func TestRepeatingAChangeWhoseResponseWasLostSucceedsAndDoesNothingTwice(t *test
 		}
 		if list := s.mustSucceed(t, "token", "list"); strings.Count(list, " dee ") != 1 {
 			t.Errorf("the access tokens are\n%s", list)
+		}
+	})
+	p.run("a secret must be a whole access token", func(t *testing.T) {
+		_, err := s.conn.Client.Access().TokenCreate(t.Context(), &pb.TokenCreateRequest{Role: "viewer", Secret: "hunter2"})
+		if client.ReasonOf(err) != lease.Invalid {
+			t.Errorf("got %v", err)
 		}
 	})
 	p.run("a colleague is removed", func(t *testing.T) {

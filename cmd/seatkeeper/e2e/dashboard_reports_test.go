@@ -101,8 +101,11 @@ func TestDashboardShowsUsageReportsAndLicenseRenewalAdvice(t *testing.T) {
 		p.open("overview")
 		p.press("cad")
 		p.press("Plan capacity")
+		p.fill("plan-seats", "3")
+		p.fill("plan-price", "10.25")
 		p.press("Simulate")
 		p.waitForText(".verdict", "cad: ")
+		p.waitForCell("Results by seat count", "3", "Cost change", "+10.25")
 	})
 	p.run("renewal", func(t *testing.T) { testRenewalPage(t, p, s) })
 	p.run("roles", func(t *testing.T) { testReportRoles(t, p, s) })
@@ -375,6 +378,7 @@ func TestDashboardShowsTheDataBehindEachLicenseRenewalRecommendation(t *testing.
 	waiting := row("cad", "27000@us", 6, 8)
 	waiting.Waits = 40
 	waiting.HoursWaited = 12.5
+	waiting.RecommendedReserved = 4
 	runaway := row("sim", "27000@eu", 90, 90)
 	runaway.AnnualSaving = nil
 	runaway.LowerBound = true
@@ -393,7 +397,7 @@ func TestDashboardShowsTheDataBehindEachLicenseRenewalRecommendation(t *testing.
 	p.setDisplay(1440, 900, false)
 	p.do(chromedp.Navigate(ui + "#renewal"))
 	p.waitForCell("Pools", "cad acme · 27000@eu", "Recommended", "7")
-	p.waitForCell("Pools", "cad acme · 27000@us", "Recommended", "~6")
+	p.waitForCell("Pools", "cad acme · 27000@us", "Recommended", "~6 4 reserved")
 	p.waitForCell("Pools", "cad acme · 27000@us", "Waits", "40 (12.5 h)")
 	p.waitForCell("Pools", "sim", "Recommended", "90 see the warning")
 	p.waitForCell("Pools", "sim", "Warning", runaway.Warnings[0])
