@@ -13,7 +13,7 @@ func TestQueueIsListedByVendorAndByTheLicenseTokensThatWouldPay(t *testing.T) {
 	s := startPreviewSite(t)
 	s.send("/v1/licenses", s.file("default", 2, "\nfeature: cam\nversion: 1\nserial: c1\ncount: 9\nexpiry: never\ntokens: 2 of render\n"))
 	s.apply(lease.InstallLicense{License: lease.License{ID: "Z", Vendor: "zeta", Tenant: lease.DefaultTenant,
-		Entitlements: []lease.Entitlement{{Feature: "render", Version: "2", Serial: "z1", Count: 1}}}})
+		Entitlements: []lease.Entitlement{{Feature: "render", Version: "2", Serial: "z1", Count: 1, Profile: lease.DefaultProfile}}}})
 	s.start(0, "one", "two", "three")
 	for user, item := range map[string]lease.Item{
 		"any":   {Feature: "render"},

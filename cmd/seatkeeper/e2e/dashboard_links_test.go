@@ -147,6 +147,10 @@ func TestEveryLinkLeadsToAPageThatShowsItsRow(t *testing.T) {
 			t.Errorf("the file has %q", lines)
 		}
 	})
+	p.run("a period in the future does not run backward", func(*testing.T) {
+		p.reload(ui + "#usage?days=dates&from=2099-01-01")
+		p.waitForText(".head", "2099-01-01 to 2099-01-01")
+	})
 	p.run("a gap that an end user is not shown does not mark their file", func(t *testing.T) {
 		p.reload(ui + "#denials?days=90")
 		p.press("Sign out")
@@ -154,10 +158,6 @@ func TestEveryLinkLeadsToAPageThatShowsItsRow(t *testing.T) {
 		p.script(`HTMLAnchorElement.prototype.click = function () { window.fileName = this.download; }`)
 		p.press("Download CSV")
 		p.waitFor("the file's name", `window.fileName === 'denials.csv'`)
-	})
-	p.run("a period in the future does not run backward", func(*testing.T) {
-		p.reload(ui + "#usage?days=dates&from=2099-01-01")
-		p.waitForText(".head", "2099-01-01 to 2099-01-01")
 	})
 }
 

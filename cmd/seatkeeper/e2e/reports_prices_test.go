@@ -90,7 +90,7 @@ func TestPricesCanBeSetImportedAndRemovedWithTheCLI(t *testing.T) {
 		s.expect(t, cli.ExitError1, "price remove-product Viewer", "no product")
 		s.expect(t, cli.ExitOK, "price products --all", "removed on")
 		renamed := writeTempFile(t, "renamed.csv", "daemon,product,features,seats\nother,Viewer 2,view,2\n")
-		s.expect(t, cli.ExitOK, "price import --dry-run "+renamed, `"Viewer 2" from other is included in reports from`)
+		s.expect(t, cli.ExitOK, "price import --dry-run "+renamed, "1 added", "closed months keep")
 		s.expect(t, cli.ExitOK, "price remove-product Viewer --erase", "also from closed months")
 		wantCost(false)
 
