@@ -142,6 +142,35 @@ func TestDialogsOfLicensesShowTheWholePreviewAndFollowTheCluster(t *testing.T) {
 		p.waitForText("#remove", "No running or waiting program is affected")
 		s.checkout(t, "draw", "ann", "ws1")
 		p.waitForDryRun(s, "license", "remove", "watched")
+		p.press("Remove license") // the update may have been out of view
+		p.waitForText("#remove .error", "confirm again")
+	})
+	p.run("on a busy site, a preview keeps its place and can be confirmed", func(t *testing.T) {
+		install(t, "busy", entry("sim", "1", 200, endAtExpiry))
+		users := 0
+		startPrograms := func(n int) {
+			for range n {
+				users++
+				s.checkout(t, "sim", fmt.Sprint("job", users), "farm")
+			}
+		}
+		startPrograms(40)
+		p.reload(ui + "#licenses")
+		p.press("Remove license busy")
+		p.waitForText("#remove", "40 running programs")
+		p.script(`window.list = document.querySelector('#remove .affected'); list.focus(); list.scrollTop = 300`)
+		startPrograms(1)
+		p.waitForText("#remove", "41 running programs")
+		p.waitFor("the same place", `document.activeElement === list && list.scrollTop === 300`)
+
+		for _, more := range []int{1, 1, 80} {
+			startPrograms(more)
+			p.press("Remove license")
+			p.waitForText("#remove[data-state=failed]", fmt.Sprint(users, " running programs"))
+		}
+		startPrograms(1)
+		p.press("Remove license")
+		p.waitForText("#said", "124 running programs lose their seats")
 	})
 	p.run("a confirmation asks again if it would hurt somebody else", func(t *testing.T) {
 		install(t, "hasty", entry("view", "1", 2, endAtExpiry))
@@ -197,6 +226,18 @@ func TestDialogsOfLeasesTokensAndPricesShowTheWholePreview(t *testing.T) {
 		p.press("Revoke from ann, bob")
 		p.waitForText("#said", "Revoked mesh from ann, bob")
 	})
+	p.run("a dialog stays open between two jobs of a user", func(t *testing.T) {
+		giveBack := s.mustCheckoutAs(t, "cad", "looper")
+		p.reload(ui + "#leases")
+		p.press("Revoke cad from looper")
+		p.press("Revoke all leases")
+		p.waitForText("#kill-all", "1 lease")
+		giveBack()
+		p.waitForText("#kill-all[open]", "no longer holds any leases")
+		s.mustCheckoutAs(t, "cad", "looper")
+		p.confirmDialog("kill-all")
+		s.waitInUse(t, "cad", 0)
+	})
 	p.run("a borrowed seat that is freed does not stay in use", func(t *testing.T) {
 		s.mustSucceed(t, "borrow", "trip", "--for", "1h", "--user", "kim", "--folder", t.TempDir())
 		p.reload(ui + "#leases")
@@ -225,7 +266,7 @@ func TestDialogsOfLeasesTokensAndPricesShowTheWholePreview(t *testing.T) {
 		p.waitForDryRun(s, "price", "remove", "mesh")
 		p.waitForCount("#remove li", "added", 0)
 	})
-	p.run("a policy names the waits that it ends", func(t *testing.T) {
+	p.run("a policy names the waits that it ends, and asks before it overwrites another", func(t *testing.T) {
 		const policy = "exclude: [{feature: cad, user: eve}]"
 		if err := s.tryCheckout(t.Context(), &pb.CheckoutRequest{Feature: "cad", Count: new(int32(9)), User: "all"}); err != nil {
 			t.Fatal(err)
@@ -238,6 +279,10 @@ func TestDialogsOfLeasesTokensAndPricesShowTheWholePreview(t *testing.T) {
 		p.fill("policy-text", policy)
 		p.press("Apply")
 		p.waitForDryRun(s, "policy", "apply", writeTempFile(t, "policy.yaml", policy))
+		s.mustSucceed(t, "policy", "apply", writeTempFile(t, "other.yaml", "exclude: [{feature: cad, user: mallory}]"))
+		p.waitForLoudestText("Someone else changed the policy")
+		p.press("Apply")
+		p.waitForText("#apply .error", "confirm again")
 		p.confirmDialog("apply")
 		p.waitForText("#said", "1 waiting program is refused: eve")
 	})

@@ -1,7 +1,7 @@
 // Confirmation dialogs, which are shown before every change.
-import { h, setText, setMessage, setAttr, button, report, fail, LOADING } from './dom.js';
+import { h, setText, setMessage, setAttr, button, report, fail, morph, LOADING } from './dom.js';
 import { Problem } from './api.js';
-import { affected, drawEffects, promises } from './effects.js';
+import { affected, drawEffects, exceeds } from './effects.js';
 import { PREVIEWS, followed } from './follow.js';
 /** @import { App } from './app.js' */
 /** @import { Child } from './dom.js' */
@@ -23,6 +23,7 @@ import { PREVIEWS, followed } from './follow.js';
  */
 
 const CONFLICT = 409;
+const NAMED_QUESTIONS = 2; // how often other names are a reason to ask again, because on a busy site they never stop changing
 const CHANGED = 'Nothing was changed yet, because the effects are no longer the same. Check them, and confirm again.';
 
 /** @type {Record<string, string>} */
@@ -99,8 +100,8 @@ export function confirm(app, question, ...kids) {
   let loading = new AbortController();
   /** @type {Loaded} */
   let shown = {};
-  /** @type {Set<unknown>} the promises that the user has had time to read */
-  const read = new Set();
+  let agreed = shown; // what the dialog showed when it last asked; a later update may be out of view
+  let asked = 0;
   /** @type {string[]} who is affected if an attempt without a response has made the change */
   let attempted = [];
 
@@ -117,26 +118,24 @@ export function confirm(app, question, ...kids) {
   /** @param {Loaded} content */
   function show(content) {
     shown = content;
-    for (const [i, parts] of drawEffects(content).entries()) {
-      const next = h('div', null, parts);
-      if (next.textContent !== places[i].textContent) places[i].replaceChildren(...next.childNodes); // keeps the focus and the scroll position
-    }
+    for (const [i, parts] of drawEffects(content).entries()) morph(places[i], h('div', { class: 'contents' }, parts));
     setText(accept, content.yes ?? question.yes);
     accept.className = content.danger ?? question.danger ? 'danger' : 'main';
   }
 
-  function markAsRead() { for (const promise of promises(shown)) read.add(promise); }
-
-  /** reload shows the current effects. It returns false if it was superseded, or has closed the dialog. */
-  async function reload() {
+  /**
+   * reload shows the current effects. It returns false if it was superseded, or if there is nothing to do.
+   * @param {(message: string) => void} [idle] is called in that case
+   */
+  async function reload(idle = (message) => finish(outcomeOf(message, attempted))) {
     loading.abort();
     loading = new AbortController();
     const { signal } = loading;
     const content = await load?.(signal).catch((err) => { if (!signal.aborted) throw err; });
     if (signal.aborted) return false;
-    if (typeof content === 'string') finish(outcomeOf(content, attempted));
+    if (typeof content === 'string') idle(content);
     else show(content ?? {});
-    return el.open;
+    return typeof content !== 'string';
   }
 
   async function prepare() {
@@ -144,8 +143,7 @@ export function confirm(app, question, ...kids) {
     enter(load ? 'loading' : 'unsaved');
     try {
       if (!load || !await reload()) return;
-      read.clear();
-      markAsRead();
+      agreed = shown;
       enter('unsaved');
     } catch (err) {
       enter('unloaded');
@@ -155,9 +153,7 @@ export function confirm(app, question, ...kids) {
 
   // A failure here changes nothing, because save loads again.
   async function follow() {
-    if (accept.disabled) return;
-    markAsRead();
-    await reload().catch((err) => app.explain(err));
+    if (!accept.disabled) await reload((message) => show({ warnings: [message] })).catch((err) => app.explain(err));
   }
 
   /** @param {string} outcome */
@@ -179,8 +175,9 @@ export function confirm(app, question, ...kids) {
     enter('saving');
     try {
       if (!await reload()) return;
-      if (!promises(shown).every((promise) => read.has(promise))) {
-        markAsRead();
+      if (exceeds(shown, agreed, asked < NAMED_QUESTIONS)) {
+        agreed = shown;
+        asked++;
         stay(CHANGED);
         el.scrollTop = 0;
         return;

@@ -63,6 +63,19 @@ export function setAttr(el, name, value) {
   else if (el.getAttribute(name) !== String(value)) el.setAttribute(name, String(value));
 }
 
+/** morph makes an element equal to another, which has no listeners. It reuses nodes, so they keep the focus and their scroll positions. @param {Element} el @param {Element} next */
+export function morph(el, next) {
+  for (const name of new Set([...el.getAttributeNames(), ...next.getAttributeNames()])) setAttr(el, name, next.getAttribute(name));
+  const [old, wanted] = [[...el.childNodes], [...next.childNodes]];
+  for (const [i, node] of wanted.entries()) {
+    const kept = old[i];
+    if (!kept) el.append(node);
+    else if (kept instanceof Element && node instanceof Element && kept.tagName === node.tagName) morph(kept, node);
+    else if (!kept.isEqualNode(node)) kept.replaceWith(node);
+  }
+  for (const node of old.slice(wanted.length)) node.remove();
+}
+
 /**
  * Rows keeps an element's children in sync with a list. Rows are reused by key, which preserves focus, selection and
  * scroll position. If the focused row is removed, the row that replaces it gets the focus, so that keyboard users do

@@ -43,20 +43,27 @@ export const drawEffects = ({ final, preview, warnings, notes, body = [] }) => [
   [box('remarks', notes), preview && differences(preview)],
 ];
 
-// A program above the licensed count keeps its seat.
-const hurts = (/** @type {Api.Impact} */ impact) => impact.outcome !== 'above_count';
+const GROWTH = 1.1; // by how much a group may grow whose members are not compared
+
+/** @param {Api.Affected} x */
+const personOf = (x) => JSON.stringify([x.tenant, x.feature, x.user || x.host || x.booking]);
 
 /**
- * promises lists what a user agrees to by confirming. It names people instead of leases, and no one in a group that is too large to be
- * listed. Otherwise a busy site would never have the same preview twice.
- * @param {Effects} effects
+ * exceeds reports whether a change would now do something that the user has not agreed to. It compares people instead of leases,
+ * and only the size of a group that is not named in full.
+ * @param {Effects} now @param {Effects} agreed @param {boolean} byName is false to compare only sizes
  */
-export function promises({ final = [], preview }) {
-  const victims = (preview?.impacts ?? []).filter(hurts).flatMap(({ outcome, count, named }) => {
-    if (!named.length) return [`${outcome} ${count}`];
-    return count > named.length ? [`${outcome} many`] : named.map((x) => JSON.stringify([outcome, x.tenant, x.feature, x.user || x.host || x.booking]));
-  });
-  return [...final, preview?.version, ...victims].filter(Boolean);
+export function exceeds(now, agreed, byName) {
+  /** @param {Api.Impact} impact */
+  function hurtsMore({ outcome, count, named }) {
+    if (outcome === 'above_count') return false; // these programs keep their seats
+    const before = agreed.preview?.impacts.find((impact) => impact.outcome === outcome);
+    if (!before) return true;
+    if (!byName || named.length < count) return count > GROWTH * before.count;
+    const known = new Set(before.named.map(personOf));
+    return named.some((x) => !known.has(personOf(x)));
+  }
+  return now.preview?.version !== agreed.preview?.version || Boolean(now.final?.some((text) => text && !agreed.final?.includes(text)) || now.preview?.impacts.some(hurtsMore));
 }
 
 /** affected says whom a change has affected. @param {Effects} effects */
