@@ -16,10 +16,8 @@ const (
 	// membersEvery makes a session refresh the member list within five minutes, although its timer may fire late. The
 	// retirement of a node relies on that limit.
 	membersEvery = 5*time.Minute - 2*maxSleep
-	// membersRetry makes it refresh the list within 30 s after a failure, and while the cluster has fewer than
-	// usualMembers. Such a cluster may be about to grow.
+	// membersRetry makes it refresh the list within 30 s after a failure.
 	membersRetry = 30*time.Second - maxSleep
-	usualMembers = 3
 )
 
 // follow returns the address to try after a redirect, or "" if the redirect must be ignored. Only redirects to known
@@ -103,9 +101,7 @@ func (c *Client) refreshMembers(ctx context.Context, cluster string) {
 		c.routes.ForgetRemembered()
 		c.recall.remember(members)
 		c.links.keepOnly(c.routes.Knows)
-		if len(answer.Peers) >= usualMembers {
-			c.planMembers(cluster, membersEvery)
-		}
+		c.planMembers(cluster, membersEvery)
 		return
 	}
 }

@@ -356,27 +356,30 @@ func TestIdleClientUsesOnlyAStringOfItsCAThatWasSavedAfterItsStart(t *testing.T)
 	}
 }
 
-func TestProgramOnASingleNodeLearnsOfNewMembersWithin30Seconds(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		f := newFake(t, "a:1")
-		_, s := f.open(t, f.config("a:1"), SessionConfig{})
-		l := mustCheckout(t, s, "cad")
-		time.Sleep(time.Second)
-		f.set(func() {
-			f.addNode(t, "b:1")
-			f.addNode(t, "c:1")
-			f.peers = []string{"a:1", "b:1", "c:1"}
-		})
-		time.Sleep(29 * time.Second)
+func TestProgramOnASingleNodeRarelyAsksForMembersButFollowsItsGrowth(t *testing.T) {
+	// After the growth, the first node stays for a while, as the leader or as a follower that is being retired.
+	for leader, stay := range map[string]time.Duration{"a:1": 5 * time.Minute, "b:1": 40 * time.Second} {
+		bubble(t, func(t *testing.T) {
+			f := newFake(t, "a:1")
+			_, s := f.open(t, f.config("a:1"), SessionConfig{})
+			l := mustCheckout(t, s, "cad")
+			time.Sleep(time.Hour)
+			if lists, heartbeats := f.count("peers"), f.count("renew"); lists > heartbeats/5 {
+				t.Errorf("the program fetched %d member lists for %d heartbeats", lists, heartbeats)
+			}
 
-		f.set(func() { f.leader, f.nodes["a:1"].down = "b:1", true })
-		f.nodes["a:1"].srv.Stop()
-		time.Sleep(10 * time.Minute)
-		if !l.Valid() {
-			t.Errorf("the seat is lost: %v", l.Err())
-		}
-		if lists := f.count("peers"); lists > 5 {
-			t.Errorf("the program fetched %d member lists, although it knows three members", lists)
-		}
-	})
+			f.set(func() {
+				f.addNode(t, "b:1")
+				f.addNode(t, "c:1")
+				f.peers, f.leader = []string{"a:1", "b:1", "c:1"}, leader
+			})
+			time.Sleep(stay)
+			f.set(func() { f.leader, f.nodes["a:1"].down = "b:1", true })
+			f.nodes["a:1"].srv.Stop()
+			time.Sleep(10 * time.Minute)
+			if !l.Valid() {
+				t.Errorf("with the leader %s, the seat is lost: %v", leader, l.Err())
+			}
+		})
+	}
 }

@@ -82,10 +82,13 @@ adapt.linux = $(cross.$1)objcopy --redefine-sym __res_search=res_search go.a && 
   --redefine-sym runtime.sigtable=seatkeeper_core_signals --globalize-symbol seatkeeper_core_signals \
   --redefine-sym _rt0_$(call arch,$1)_linux_lib=seatkeeper_core_start --globalize-symbol seatkeeper_core_start go.a core.a
 
-# Go's build id is left empty, because it depends on the path of the sysroot.
+# Go's build id is left empty, because it depends on the path of the sysroot. The tag grpcnotrace removes an import of
+# text/template, whose use of reflection makes the linker keep all exported methods. No client applies a log entry.
 core-%: sysroot-% always
 	@cd sdk/c && CGO_ENABLED=1 GOOS=$(call os,$*) GOARCH=$(call arch,$*) $(if $(cross.$*)$(call sysroot,$*),CC='$(call compiler,$*)') \
-	  go build -buildmode=c-archive -buildvcs=false -ldflags='-w -buildid= $(runtime_flags.$(call os,$*))' -o $(CURDIR)/$(STAGE)/$*/go.a ./core
+	  go build -tags=grpcnotrace -buildmode=c-archive -buildvcs=false -ldflags='-w -buildid= $(runtime_flags.$(call os,$*))' -o $(CURDIR)/$(STAGE)/$*/go.a ./core
+	@if grep -qaF 'lease.(*Ledger).Apply' $(STAGE)/$*/go.a; then \
+	  echo 'the library contains the ledger: an import calls methods by reflection, so the linker removes no dead code' >&2; exit 1; fi
 	@cd $(STAGE)/$* && $(call adapt.$(call os,$*),$*)
 
 # On Linux, libseatkeeper.so is a link to the versioned file. Linkers use it, and so do programs from earlier releases.

@@ -43,7 +43,7 @@ const (
 	commandLibraries = "cmd/seatkeeper/internal/view cmd/seatkeeper/internal/policyinput cmd/seatkeeper/internal/seatrequest " +
 		"cmd/seatkeeper/internal/localnode cmd/seatkeeper/internal/notify cmd/seatkeeper/internal/jointoken " +
 		"cmd/seatkeeper/internal/debuglog cmd/seatkeeper/internal/productfile cmd/seatkeeper/internal/mirror/report " +
-		"cmd/seatkeeper/internal/codepage cmd/seatkeeper/internal/winservice"
+		"cmd/seatkeeper/internal/codepage cmd/seatkeeper/internal/winservice cmd/seatkeeper/internal/oneprocessor"
 )
 
 var importRules = []importRule{

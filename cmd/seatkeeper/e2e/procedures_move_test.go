@@ -169,6 +169,18 @@ func TestProcedureWorkstationFollowsGrowthFromOneNode(t *testing.T) {
 	s.succeeds("seatkeeper connection-string -o json", "https://10.9.0.1:7800", warning)
 }
 
+func TestProcedureProgramKeepsItsSeatWhenItsOnlyNodeIsRetiredAfterGrowth(t *testing.T) {
+	s := newMovingSite(t)
+	s.initSingle("")
+	s.sh("seatkeeper token create --role client >client.token")
+	s.startProgram("ann", "cad")
+
+	s.join(2, "")
+	s.join(3, "")
+	s.replaceAtOnce(1, 4)
+	s.checkServing(3)
+}
+
 func TestProcedureReplaceSingleServer(t *testing.T) {
 	s := newMovingSite(t)
 	s.initSingle("--voters 1")

@@ -12,6 +12,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/oneprocessor"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/seatrequest"
 	"github.com/seatkeeper/seatkeeper/internal/fileio"
 	"github.com/seatkeeper/seatkeeper/lease"
@@ -65,6 +66,7 @@ type runSpec struct {
 	KillAfter     time.Duration
 	ReleaseOnExit bool
 	IsInit        bool // "run" is PID 1 of a container
+	Processors    oneprocessor.Setting
 }
 
 func RunCommand(a *cli.App) *cobra.Command {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/child"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/oneprocessor"
 )
 
 // "seatkeeper run" consists of two processes, because the seats must outlive the process that the caller waits for:
@@ -106,7 +107,9 @@ func runSupervised(ctx context.Context, a *cli.App, spec *runSpec) error {
 	continued := make(chan os.Signal, 1)
 	notifyContinued(continued)
 	defer signal.Stop(continued)
-	supervisor, to, from, err := startSupervisor(a)
+	var env []string
+	env, spec.Processors = oneprocessor.Environment()
+	supervisor, to, from, err := startSupervisor(a, env)
 	if err != nil {
 		return cli.Exitf(cli.ExitError1, "cannot start the process that holds the seats: %w", err)
 	}
@@ -189,7 +192,7 @@ func crashReport(supervisor *exec.Cmd) runReport {
 }
 
 // startSupervisor starts the supervisor and returns the pipes to it and from it.
-func startSupervisor(a *cli.App) (cmd *exec.Cmd, to, from *os.File, err error) {
+func startSupervisor(a *cli.App, env []string) (cmd *exec.Cmd, to, from *os.File, err error) {
 	binary, err := os.Executable()
 	if err != nil {
 		binary = os.Args[0] // /proc is not mounted
@@ -206,6 +209,7 @@ func startSupervisor(a *cli.App) (cmd *exec.Cmd, to, from *os.File, err error) {
 	}
 	defer out.Close()
 	cmd = exec.Command(binary, supervisorFlag)
+	cmd.Env = env
 	cmd.Stdin = a.Stdin
 	cmd.Stdout = a.Stdout
 	cmd.Stderr = a.Stderr
