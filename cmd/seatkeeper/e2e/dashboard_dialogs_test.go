@@ -38,11 +38,11 @@ func (p *page) reload(url string) {
 func (p *page) waitForDryRun(s *testCluster, args ...string) {
 	p.t.Helper()
 	var dry struct {
-		Warnings        []any // those of a policy have fields
-		Notes           []string
-		CreatedNote     string `json:"created_note"`
-		PolicyNote      string `json:"policy_note"`
-		Preview         struct {
+		Warnings    []any // those of a policy have fields
+		Notes       []string
+		CreatedNote string `json:"created_note"`
+		PolicyNote  string `json:"policy_note"`
+		Preview     struct {
 			Differences []string
 			Impacts     []struct {
 				Text  string
