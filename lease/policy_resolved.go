@@ -171,7 +171,7 @@ func NewIdleSeats(p Policy, reserved []Reserved, counted func(Edition) bool) *Id
 	return x
 }
 
-// Reset gives back all seats. It keeps what it has learned about the clients, because matching them is the costly part.
+// Reset releases all seats. It keeps what it has learned about the clients, because matching them is the costly part.
 func (x *IdleSeats) Reset() {
 	clear(x.held)
 	x.stale = true

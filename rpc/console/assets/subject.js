@@ -1,4 +1,4 @@
-// The subject of a page is what the page is about. It is read from the URL, and every link and request is made from it.
+// A page's subject is its tenant, vendor, server, feature, user and period. It is read from the URL, and every link and request is made from it.
 import { DAY, QUARTER_HOUR, day, instant } from './format.js';
 import { now } from './clock.js';
 import { multiTenant } from './pools.js';
