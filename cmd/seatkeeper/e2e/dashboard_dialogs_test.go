@@ -140,8 +140,10 @@ func TestDialogsOfLicensesShowTheWholePreviewAndFollowTheCluster(t *testing.T) {
 		p.reload(ui + "#licenses")
 		p.press("Remove license watched")
 		p.waitForText("#remove", "No running or waiting program is affected")
+		p.script(`window.list = document.querySelector('#remove .checked'); list.focus()`)
 		s.checkout(t, "draw", "ann", "ws1")
 		p.waitForDryRun(s, "license", "remove", "watched")
+		p.waitFor("the same focus", `document.activeElement === list`)
 		p.press("Remove license") // the update may have been out of view
 		p.waitForText("#remove .error", "confirm again")
 	})
@@ -184,9 +186,10 @@ func TestDialogsOfLicensesShowTheWholePreviewAndFollowTheCluster(t *testing.T) {
 		p.waitForText("#remove", "bob")
 		s.waitInUse(t, "view", 1)
 
-		s.checkout(t, "view", "bob", "ws3") // the dialog has shown this user
+		p.script(`document.querySelector('#remove [type=submit]').dispatchEvent(new MouseEvent('click', { detail: 2, cancelable: true }))`)
+		p.waitForCount("#remove[data-state=failed]", "confirm again", 1)
 		p.press("Remove license")
-		p.waitForText("#said", "2 running programs lose their seats at their next heartbeat: bob")
+		p.waitForText("#said", "1 running program loses its seat at its next heartbeat: bob")
 	})
 }
 

@@ -23,7 +23,7 @@ import { PREVIEWS, followed } from './follow.js';
  */
 
 const CONFLICT = 409;
-const NAMED_QUESTIONS = 2; // how often other names are a reason to ask again, because on a busy site they never stop changing
+const EXACT_QUESTIONS = 2; // how often any further program is a reason to ask again, because a busy site always has one
 const CHANGED = 'Nothing was changed yet, because the effects are no longer the same. Check them, and confirm again.';
 
 /** @type {Record<string, string>} */
@@ -78,7 +78,7 @@ export function removeDialogs() {
 }
 
 /** outcomeOf joins the sentences of a result. @param {string} outcome @param {string[]} more */
-const outcomeOf = (outcome, more) => (more.length ? [outcome.replace(/\.?$/, '.'), ...more].join(' ') : outcome);
+const outcomeOf = (outcome, more = []) => (more.length ? [outcome.replace(/\.?$/, '.'), ...more].join(' ') : outcome);
 
 /**
  * confirm opens a confirmation dialog with the focus on its first field, or on the cancel button if it has no fields.
@@ -88,7 +88,7 @@ const outcomeOf = (outcome, more) => (more.length ? [outcome.replace(/\.?$/, '.'
  */
 export function confirm(app, question, ...kids) {
   const { id, title, no = 'Cancel', load, run } = question;
-  const places = [h('div', { class: 'contents' }), h('div', { class: 'contents' })];
+  const places = drawEffects({});
   const fields = h('fieldset', { class: 'contents' }, places[0], kids, places[1]);
   const progress = h('p', { class: 'progress', role: 'status' });
   const wrong = h('p', { class: 'error', role: 'alert' });
@@ -102,8 +102,8 @@ export function confirm(app, question, ...kids) {
   let shown = {};
   let agreed = shown; // what the dialog showed when it last asked; a later update may be out of view
   let asked = 0;
-  /** @type {string[]} who is affected if an attempt without a response has made the change */
-  let attempted = [];
+  /** @type {string[] | undefined} who is affected if an attempt without a response has made the change */
+  let attempted;
 
   /** @param {'loading' | 'unloaded' | 'unsaved' | 'saving' | 'failed'} state */
   function enter(state) {
@@ -118,7 +118,7 @@ export function confirm(app, question, ...kids) {
   /** @param {Loaded} content */
   function show(content) {
     shown = content;
-    for (const [i, parts] of drawEffects(content).entries()) morph(places[i], h('div', { class: 'contents' }, parts));
+    for (const [i, parts] of drawEffects(content).entries()) morph(places[i], parts);
     setText(accept, content.yes ?? question.yes);
     accept.className = content.danger ?? question.danger ? 'danger' : 'main';
   }
@@ -153,7 +153,8 @@ export function confirm(app, question, ...kids) {
 
   // A failure here changes nothing, because save loads again.
   async function follow() {
-    if (!accept.disabled) await reload((message) => show({ warnings: [message] })).catch((err) => app.explain(err));
+    const stayOpen = (/** @type {string} */ message) => show({ warnings: [message] });
+    if (!accept.disabled) await reload(attempted ? undefined : stayOpen).catch((err) => app.explain(err));
   }
 
   /** @param {string} outcome */
@@ -175,7 +176,7 @@ export function confirm(app, question, ...kids) {
     enter('saving');
     try {
       if (!await reload()) return;
-      if (exceeds(shown, agreed, asked < NAMED_QUESTIONS)) {
+      if (exceeds(shown, agreed, asked < EXACT_QUESTIONS)) {
         agreed = shown;
         asked++;
         stay(CHANGED);
@@ -189,7 +190,7 @@ export function confirm(app, question, ...kids) {
       if (typeof result !== 'string') result.next();
     } catch (err) {
       stay(`Request failed: ${app.explain(err)}`);
-      if (err instanceof Problem && !err.unanswered) attempted = [];
+      if (err instanceof Problem && !err.unanswered) attempted = undefined;
       if (load && err instanceof Problem && err.status === CONFLICT) prepare();
       app.refresh(); // a request that failed may still have made its change
     }
@@ -197,6 +198,7 @@ export function confirm(app, question, ...kids) {
 
   afterwards(el, () => loading.abort());
   for (const input of question.inputs ?? []) input.addEventListener('change', prepare);
+  accept.addEventListener('click', (e) => { if (e.detail > 1) e.preventDefault(); }); // a double click must not answer a second question
   form.addEventListener('submit', (e) => {
     e.preventDefault();
     if (!accept.disabled) save();

@@ -37,31 +37,33 @@ function differences(preview) {
 /** box puts statements of one kind together, so that their number does not make them louder. @param {string} kind @param {Effects['notes']} texts */
 const box = (kind, texts = []) => texts.some(Boolean) && h('div', { class: kind }, texts.map((text) => text && h('p', { text })));
 
-/** drawEffects returns what comes before the dialog's own fields, and what comes after them. @param {Effects} effects @returns {Child[][]} */
+/** slot gives a part a place of its own, so that an update of another part does not replace it. @param {Child | Child[]} part */
+const slot = (part) => h('div', { class: 'contents' }, part);
+
+/** drawEffects returns what comes before the dialog's own fields, and what comes after them. @param {Effects} effects */
 export const drawEffects = ({ final, preview, warnings, notes, body = [] }) => [
-  [box('final', final), ...(preview?.impacts ?? []).map(impactBox), box('warning remarks', warnings), ...body],
-  [box('remarks', notes), preview && differences(preview)],
+  slot([box('final', final), (preview?.impacts ?? []).map(impactBox), box('warning remarks', warnings), ...body].map(slot)),
+  slot([box('remarks', notes), preview && differences(preview)].map(slot)),
 ];
 
-const GROWTH = 1.1; // by how much a group may grow whose members are not compared
+const GROWTH = 1.1; // by how much a group may grow if the comparison is not exact
 
 /** @param {Api.Affected} x */
-const personOf = (x) => JSON.stringify([x.tenant, x.feature, x.user || x.host || x.booking]);
+const personOf = (x) => JSON.stringify([x.tenant, x.feature, x.user, x.host, x.booking]);
 
 /**
- * exceeds reports whether a change would now do something that the user has not agreed to. It compares people instead of leases,
- * and only the size of a group that is not named in full.
- * @param {Effects} now @param {Effects} agreed @param {boolean} byName is false to compare only sizes
+ * exceeds reports whether a change would now do something that the user has not agreed to.
+ * @param {Effects} now @param {Effects} agreed @param {boolean} exact is false to compare only the sizes of the affected groups
  */
-export function exceeds(now, agreed, byName) {
+export function exceeds(now, agreed, exact) {
   /** @param {Api.Impact} impact */
   function hurtsMore({ outcome, count, named }) {
     if (outcome === 'above_count') return false; // these programs keep their seats
     const before = agreed.preview?.impacts.find((impact) => impact.outcome === outcome);
     if (!before) return true;
-    if (!byName || named.length < count) return count > GROWTH * before.count;
+    if (!exact) return count > GROWTH * before.count;
     const known = new Set(before.named.map(personOf));
-    return named.some((x) => !known.has(personOf(x)));
+    return count > before.count || named.some((x) => !known.has(personOf(x)));
   }
   return now.preview?.version !== agreed.preview?.version || Boolean(now.final?.some((text) => text && !agreed.final?.includes(text)) || now.preview?.impacts.some(hurtsMore));
 }
