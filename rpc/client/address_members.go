@@ -18,7 +18,12 @@ const (
 	membersEvery = 5*time.Minute - 2*maxSleep
 	// membersRetry makes it refresh the list within 30 s after a failure.
 	membersRetry = 30*time.Second - maxSleep
+	usualMembers = 3
 )
+
+// memberRefresh has the times of the next refresh for a session with leases, and for one without. The retirement of a node waits only for
+// the former, so the latter asks more often while the cluster has fewer than usualMembers, and may be about to grow.
+type memberRefresh struct{ holding, idle Instant }
 
 // follow returns the address to try after a redirect, or "" if the redirect must be ignored. Only redirects to known
 // members are followed. If the address is unknown, follow refreshes the member list first. One call refreshes each
@@ -52,7 +57,7 @@ func (c *Client) mayContact(member string) bool {
 // and then the other configured addresses. If none of these nodes responds, refreshMembers tries the members that it
 // discovered earlier, because all configured nodes may have been replaced.
 func (c *Client) refreshMembers(ctx context.Context, cluster string) {
-	c.planMembers(cluster, membersRetry)
+	c.planMembers(cluster, membersRetry, membersRetry)
 	for _, addr := range c.routes.Configured {
 		c.startLookup(addr)
 	}
@@ -101,25 +106,29 @@ func (c *Client) refreshMembers(ctx context.Context, cluster string) {
 		c.routes.ForgetRemembered()
 		c.recall.remember(members)
 		c.links.keepOnly(c.routes.Knows)
-		c.planMembers(cluster, membersEvery)
+		idle := membersEvery
+		if len(answer.Peers) < usualMembers {
+			idle = membersRetry
+		}
+		c.planMembers(cluster, membersEvery, idle)
 		return
 	}
 }
 
 // membersDue reports whether the member list needs a refresh. Sessions refresh the member list in the background, so
 // that a client with only one configured address can fail over when that node is lost.
-func (c *Client) membersDue(cluster string) bool {
+func (c *Client) membersDue(cluster string, idle bool) bool {
 	if c.cfg.Forward {
 		return false // with Forward, the client does not use the members' addresses
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	next, asked := c.membersNext[cluster]
-	return !asked || c.now() >= next
+	return !asked || c.now() >= next.holding || idle && c.now() >= next.idle
 }
 
-func (c *Client) planMembers(cluster string, in time.Duration) {
+func (c *Client) planMembers(cluster string, holding, idle time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.membersNext[cluster] = c.now().Add(in)
+	c.membersNext[cluster] = memberRefresh{c.now().Add(holding), c.now().Add(idle)}
 }

@@ -383,3 +383,23 @@ func TestProgramOnASingleNodeRarelyAsksForMembersButFollowsItsGrowth(t *testing.
 		})
 	}
 }
+
+func TestIdleSessionOnASingleNodeLearnsOfNewMembersWithin30Seconds(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		f := newFake(t, "a:1")
+		_, s := f.open(t, f.config("a:1"), SessionConfig{})
+		if err := mustCheckout(t, s, "cad").CheckIn(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Second)
+		f.set(func() {
+			f.addNode(t, "b:1")
+			f.peers = []string{"a:1", "b:1"}
+		})
+		time.Sleep(29 * time.Second)
+
+		f.set(func() { f.leader, f.nodes["a:1"].down = "b:1", true })
+		f.nodes["a:1"].srv.Stop()
+		mustCheckout(t, s, "cad")
+	})
+}

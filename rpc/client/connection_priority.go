@@ -45,9 +45,6 @@ func (c *Client) noteWaiter(w *pendingCheckout, e *Error, left time.Duration) {
 // waiterPatience is how long a waiter gives one node to accept a connection, before it also tries the next.
 const waiterPatience = 5 * time.Second
 
-// usualMembers is how many nodes a waiter must have time to try.
-const usualMembers = 3
-
 // patience returns plan.patience for the next request of a checkout that may wait for the given time.
 func (w *pendingCheckout) patience(left time.Duration) time.Duration {
 	if !w.waiter || left < usualMembers*waiterPatience {

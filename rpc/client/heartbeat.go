@@ -50,7 +50,7 @@ func (s *Session) wakeIfDue(leases []*Lease) {
 			due = min(due, at)
 		}
 	}
-	if due < s.wakesAt || s.c.membersDue(s.cluster) {
+	if due < s.wakesAt || s.c.membersDue(s.cluster, len(s.held) == 0) {
 		s.wakeHeartbeat()
 	}
 }
@@ -161,7 +161,7 @@ func (s *Session) budget() (context.Context, context.CancelFunc) {
 func (s *Session) cleanupDue() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.opened && (s.needsCleanup || s.c.membersDue(s.cluster))
+	return s.opened && (s.needsCleanup || s.c.membersDue(s.cluster, len(s.held) == 0))
 }
 
 // cleanUp checks in leases that the application no longer holds, and refreshes the member list if that is due. The
@@ -173,10 +173,10 @@ func (s *Session) cleanUp() {
 	s.mu.Lock()
 	s.needsCleanup = false
 	back := s.pendingCheckIns()
-	cluster := s.cluster
+	cluster, idle := s.cluster, len(s.held) == 0
 	s.mu.Unlock()
 	_ = s.checkInAll(ctx, back) // failed check-ins are retried after the next heartbeat
-	if s.c.membersDue(cluster) {
+	if s.c.membersDue(cluster, idle) {
 		s.c.refreshMembers(ctx, cluster)
 	}
 }
