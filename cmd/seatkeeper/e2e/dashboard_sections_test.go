@@ -301,15 +301,17 @@ func TestEveryChangeShowsThatItIsDelayedOrHasFailedAndCanBeRepeated(t *testing.T
 	}
 	var tried []string
 	p.forEachSection(n, func(t *testing.T, section string) {
-		other.changeEveryList(t)
-		p.reopen(section)
-		if section == "overview" {
-			p.waitForText("[aria-label=Alarms] li", other.name("feature"))
-		}
-		for _, action := range eval[[]string](p, `Object.keys(`+findActions+`)`) {
-			tried = append(tried, action)
+		nextRound := func() {
 			other.changeEveryList(t)
 			p.reopen(section)
+			if section == "overview" { // the alarms come with a later frame than the lists
+				p.waitForText("[aria-label=Alarms] li[data-level=warn]", other.name("feature"))
+			}
+		}
+		nextRound()
+		for _, action := range eval[[]string](p, `Object.keys(`+findActions+`)`) {
+			tried = append(tried, action)
+			nextRound()
 			p.waitForAgreement(s, n, nil)
 			if start := starts[action]; start != nil {
 				start(t)

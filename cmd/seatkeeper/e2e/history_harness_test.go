@@ -324,6 +324,9 @@ func (h *historyTest) reportsOf(t *testing.T, n *dev.Node, start, end time.Time)
 	r.denials, errs[3] = c.History.Denials(ctx, &pb.DenialsRequest{From: from, To: to, Totals: true})
 	r.concurrency, errs[4] = c.History.Concurrency(ctx, &pb.ConcurrencyRequest{From: from, To: to, StepMs: 15 * 60_000})
 	r.renewal, errs[5] = c.History.Renewal(ctx, &pb.RenewalRequest{From: from, To: to})
+	if r.renewal != nil {
+		r.renewal.SettingsVersion = "" // it describes today's settings, and not the period
+	}
 	return &r, errors.Join(errs[:]...)
 }
 

@@ -41,7 +41,7 @@ func TestManagerRenewsToNamedSeatsAndReplacesALeaverInTheBrowser(t *testing.T) {
 	applyPolicy := func() {
 		t.Helper()
 		p.press("Apply…")
-		p.waitForText("#apply", "added")
+		p.waitForText("#apply", "afterward")
 		p.confirmDialog("apply")
 	}
 
