@@ -174,7 +174,7 @@ func TestDialogsOfLicensesShowTheWholePreviewAndFollowTheCluster(t *testing.T) {
 		p.press("Remove license")
 		p.waitForText("#said", "124 running programs lose their seats")
 	})
-	p.run("a confirmation asks again if it would hurt somebody else", func(t *testing.T) {
+	p.run("a confirmation asks again if it would hurt another user", func(t *testing.T) {
 		install(t, "hasty", entry("view", "1", 2, endAtExpiry))
 		p.reload(ui + "#licenses")
 		p.press("Remove license hasty")
