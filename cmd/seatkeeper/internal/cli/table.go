@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"bufio"
 	"fmt"
 	"io"
 	"slices"
@@ -19,8 +20,9 @@ const (
 // Table writes text in aligned columns. If it has a width, it hides or wraps columns until the rows fit.
 type Table struct {
 	W         *tabwriter.Writer
-	width     int        // 0 if the width is unlimited
-	rows      [][]string // rows that have not been fitted yet
+	out       *bufio.Writer // tabwriter writes each cell and each gap separately
+	width     int           // 0 if the width is unlimited
+	rows      [][]string    // rows that have not been fitted yet
 	secondary []string
 	hidden    []string
 	csv       *csvTables // if set, it receives the rows, and W receives only the text
@@ -28,7 +30,8 @@ type Table struct {
 
 // NewTable returns a table that prints all columns, however wide they are.
 func NewTable(w io.Writer) *Table {
-	return &Table{W: tabwriter.NewWriter(w, 0, 0, columnGap, ' ', 0)}
+	out := bufio.NewWriter(w)
+	return &Table{W: tabwriter.NewWriter(out, 0, 0, columnGap, ' ', 0), out: out}
 }
 
 // Text writes a line of plain text. Table rows above and below the text are aligned separately.
@@ -40,6 +43,7 @@ func (t *Table) Text(format string, args ...any) {
 	t.W.Flush()
 	fmt.Fprintf(t.W, format+"\n", args...)
 	t.W.Flush()
+	t.out.Flush()
 }
 
 // Secondary names the columns to hide, in this order, if the next rows are too wide.
@@ -73,7 +77,8 @@ func (t *Table) Flush() error {
 	if len(t.hidden) > 0 {
 		t.Text("(%s hidden; add -o wide to see all)", Plural(len(t.hidden), "column"))
 	}
-	return t.W.Flush()
+	t.W.Flush() // out keeps the error
+	return t.out.Flush()
 }
 
 // column describes one column of the rows that are being fitted.

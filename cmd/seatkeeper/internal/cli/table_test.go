@@ -74,3 +74,29 @@ func TestSimilarNamesAreSuggestedForAMistypedName(t *testing.T) {
 		}
 	}
 }
+
+type countedWrites struct{ calls, bytes int }
+
+func (w *countedWrites) Write(p []byte) (int, error) {
+	w.calls++
+	w.bytes += len(p)
+	return len(p), nil
+}
+
+func TestLongTableIsWrittenInLargePieces(t *testing.T) {
+	const rows = 1000
+	for _, width := range []int{0, 80} {
+		var out countedWrites
+		table := NewTable(&out)
+		table.width = width
+		for range rows {
+			table.Row("ann", "ws1")
+		}
+		if err := table.Flush(); err != nil {
+			t.Fatal(err)
+		}
+		if out.bytes != rows*len("ann  ws1\n") || out.calls > rows/100 {
+			t.Errorf("at width %d, %d rows took %d writes for %d bytes", width, rows, out.calls, out.bytes)
+		}
+	}
+}
