@@ -247,7 +247,7 @@ func (r *optionsReader) foldCase(l *OptionsLine, words []flexWord, fail failure)
 		l.Becomes = "names are case-insensitive"
 	case "OFF":
 		r.Policy.FoldCase = false
-		l.Becomes = "names are case-sensitive"
+		l.Becomes = "the names of groups and displays are case-sensitive; those of users, hosts and projects never are"
 	default:
 		fail(words[1], "%q is neither ON nor OFF", shorten(words[1].text, 40))
 	}

@@ -33,7 +33,7 @@ var lmTools = []lmTool{
 	{"lmdiag", "check whether a feature can be checked out, and show why not", (*lmutil).lmdiag},
 	{"lmdown", "not supported; explains how to stop a cluster", (*lmutil).lmdown},
 	{"lmhostid", "print this machine's host ID", (*lmutil).lmhostid},
-	{"lmremove", "revoke a user's lease", (*lmutil).lmremove},
+	{"lmremove", "take a seat from a user's program", (*lmutil).lmremove},
 	{"lmreread", "has no effect, because applied licenses take effect immediately", (*lmutil).lmreread},
 	{"lmstat", "show server status and license usage", (*lmutil).lmstat},
 	{"lmver", "print the version", (*lmutil).lmver},

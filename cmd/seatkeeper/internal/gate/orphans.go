@@ -132,8 +132,8 @@ func orphansCommand(a *cli.App) *cobra.Command {
 		Short: "List or cancel the bookings of pods and Jobs that have finished or are gone",
 		Long: `Compares the bookings of a gate with the pods and Jobs of its Kubernetes cluster,
 and lists the bookings that no pod can use. Run it after you have removed a gate,
-or changed its name, tenant or namespaces. Set --name and --tenant to the values
-that the bookings were made with.
+or changed its name, tenant, namespaces or Lease. Set --name and --tenant to the
+values that the bookings were made with.
 
 The command needs Kubernetes permissions to list pods, Jobs and Leases. A
 booking belongs to this Kubernetes cluster if its pod, its Job or its gate's

@@ -42,9 +42,9 @@ func ServerCommand(a *cli.App) *cobra.Command {
 		Use:   "server --config FILE",
 		Short: "Run a cluster node",
 		Long: hint.ServerHelp + `
-Changes to log.level, trusted_keys, trusted_proxies, limits.in_flight*, access,
-disk, notify, the gossip keys and the TLS files take effect immediately. Other
-changes need a restart, and the node logs which ones are pending.
+Changes to the keys that docs/reference/configuration.md marks as reloadable
+take effect immediately. Other changes need a restart, and the node logs which
+ones are pending.
 
 At startup, the node waits until its data disk is mounted, its network addresses
 are available, its DNS name resolves, and its certificate is valid according to
