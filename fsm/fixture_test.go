@@ -22,7 +22,7 @@ var update = flag.Bool("update", false, "write the fixtures of fixtureVersion; e
 
 // fixtureVersion names the directory in testdata to which the -update flag writes fixtures. Increase it when the format of log
 // entries or snapshots changes.
-const fixtureVersion = "v9"
+const fixtureVersion = "v10"
 
 func TestWriteFixtures(t *testing.T) {
 	if !*update {

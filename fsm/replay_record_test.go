@@ -20,7 +20,7 @@ import (
 )
 
 // lastRecordedVersion is the latest released log version.
-const lastRecordedVersion = 9
+const lastRecordedVersion = 10
 
 var recordSeeds = flag.Int("record", 0, "record this many mixed logs of the latest released log version; existing files are kept")
 
@@ -42,6 +42,7 @@ var subjects = map[string]generator.Scope{
 	"several-editions": generator.SeveralEditions,
 
 	"named-users": generator.NamedUsers | generator.Editions | generator.Lifecycle | generator.AllRules,
+	"spellings":   generator.Spellings | generator.NamedUsers | generator.Mirrors | generator.AllRules,
 }
 
 const logsPerSubject = 3
@@ -61,8 +62,10 @@ func TestRecordLogs(t *testing.T) {
 			}
 		}
 	}
-	if file := filepath.Join(*recordings, fmt.Sprintf("v%d-idle-crowd.gz", lastRecordedVersion)); !exists(file) {
-		writeRecording(t, file, idleSeatAndCrowd())
+	for name, script := range scripts {
+		if file := filepath.Join(*recordings, fmt.Sprintf("v%d-%s.gz", lastRecordedVersion, name)); !exists(file) {
+			writeRecording(t, file, script())
+		}
 	}
 	record("", anySubject, *recordSeeds, 700)
 	for name, scope := range subjects {

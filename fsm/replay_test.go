@@ -44,17 +44,22 @@ func TestLogsRecordedByEarlierReleasesReplayWithTheSameResults(t *testing.T) {
 	}
 }
 
-// replacedKinds are the kinds of commands that builds after log version 8 only read, because they write a later kind instead.
-var replacedKinds = strings.Fields(`checkout checkout_v5 borrow make_booking hold_booking create_token create_token_v5 set_prices
-	apply_policy apply_policy_by install_licence install_licence_v2 install_licence_v3 install_licence_v5 install_licence_by remove_licence`)
+// replacedKinds has the kinds of commands that builds from a log version on only read, because they write a later kind instead.
+var replacedKinds = map[uint32]string{
+	9: `checkout checkout_v5 borrow make_booking hold_booking create_token create_token_v5 set_prices apply_policy apply_policy_by
+		install_licence install_licence_v2 install_licence_v3 install_licence_v5 install_licence_by remove_licence`,
+	10: "checkout_v6 borrow_v5 create_token_v7",
+}
 
 func TestRecordedLogsContainEveryKindOfCommand(t *testing.T) {
 	kinds := (&logv1.Command{}).ProtoReflect().Descriptor().Oneofs().Get(0)
 	for version := uint32(fsm.FirstVersion); version <= lastRecordedVersion; version++ {
 		files, _ := filepath.Glob(filepath.Join(*recordings, fmt.Sprintf("v%d-*.gz", version)))
 		seen := map[string]bool{}
-		for _, kind := range replacedKinds {
-			seen[kind] = version > 8
+		for since, replaced := range replacedKinds {
+			for kind := range strings.FieldsSeq(replaced) {
+				seen[kind] = version >= since
+			}
 		}
 		for _, file := range files {
 			for _, line := range readRecording(t, file) {
@@ -92,6 +97,7 @@ func TestRecordedLogsCoverTheFeaturesOfEachLogVersion(t *testing.T) {
 		"named users":   8,
 
 		"replaced session": 9, "verified borrower": 9, "metrics token": 9, "creator of a token": 9,
+		"requeued lease": 10, "requeued booking": 10, "ended price": 10, "ended product": 10, "named product": 10,
 	}
 	for version := uint32(fsm.FirstVersion); version <= lastRecordedVersion; version++ {
 		seen := recordedSubjects(t, version)
@@ -153,6 +159,9 @@ func addSubjects(seen map[string]bool, command lease.Command) {
 		}
 	case lease.Borrow:
 		add("verified borrower", c.UserVerified)
+	case lease.Kill:
+		add("requeued lease", c.Requeue && len(c.Refs) > 0)
+		add("requeued booking", c.Requeue && c.Booking != "")
 	case lease.ApplyPolicy:
 		_, _, hidden := lease.SplitHiddenRules(c.Policy)
 		add("hidden rules", hidden)
@@ -170,6 +179,7 @@ func addSubjects(seen map[string]bool, command lease.Command) {
 	case lease.SetPrices:
 		for _, change := range c.Changes {
 			add("price of a variant", change.Variant != "")
+			add("ended price", change.End)
 		}
 	case fsm.CreateToken:
 		add("manager token", c.Token.Role == access.Manager)
@@ -177,6 +187,10 @@ func addSubjects(seen map[string]bool, command lease.Command) {
 		add("creator of a token", c.Token.Creator != "")
 	case lease.SetProducts:
 		add("product", true)
+		for _, change := range c.Changes {
+			add("ended product", change.End)
+			add("named product", change.Named != nil && *change.Named)
+		}
 	case lease.RecordLogImports:
 		add("log import", true)
 	case lease.DisputeDate:

@@ -40,7 +40,7 @@ import (
 const (
 	releasedDir = "testdata/released"
 	// releasedSet is the subdirectory of testdata/released to which the flag -released writes this release's files.
-	releasedSet = "v9"
+	releasedSet = "v10"
 )
 
 var writeReleased = flag.Bool("released", false, "write the set of files of this release (see testdata/released); never over an existing one")
@@ -86,6 +86,13 @@ func TestFilesWrittenByEarlierReleasesAreReadable(t *testing.T) {
 		t.Run(filepath.Base(set)+"/files", func(t *testing.T) { readReleasedFiles(t, set) })
 		if versionOfSet(set) >= 5 {
 			t.Run(filepath.Base(set)+"/init", func(t *testing.T) { serveInitializedHost(t, set) })
+		}
+		if versionOfSet(set) >= 10 {
+			t.Run(filepath.Base(set)+"/backup", func(t *testing.T) {
+				s := startCluster(t, withReleasedFiles(t.TempDir())...)
+				s.mustSucceed(t, "snapshot", "restore", "--yes", filepath.Join(set, "backup.snap"), "--force-cluster-id")
+				s.readReportsOfVersion10(t)
+			})
 		}
 		dirs, err := filepath.Glob(filepath.Join(set, "*.tar.gz"))
 		if err != nil || len(dirs) == 0 {
@@ -137,6 +144,9 @@ func checkReleasedDataDir(t *testing.T, set, store string) {
 	}
 	if versionOfSet(set) >= 9 {
 		s.readVersion9(t)
+	}
+	if versionOfSet(set) >= 10 {
+		s.readVersion10(t)
 	}
 	states := map[string]int{}
 	for _, l := range s.leases(t, "cad") {
@@ -266,6 +276,9 @@ func readReleasedFiles(t *testing.T, set string) {
 	if versionOfSet(set) >= 8 {
 		licenses++
 	}
+	if versionOfSet(set) >= 10 {
+		licenses += 2
+	}
 	withoutTLS := map[string]string{"SEATKEEPER_INSECURE": "true"} // the changelog's step for such a node
 	code, out, stderr := run(t, withoutTLS, "config", "validate", "--config", filepath.Join(set, "seatkeeper.yaml"))
 	if code != cli.ExitOK {
@@ -352,7 +365,7 @@ func TestWriteReleasedFilesForCompatibilityTests(t *testing.T) {
 	}
 	must(os.WriteFile(filepath.Join(set, "seatkeeper.yaml"), []byte(settings), 0o644))
 	dir := t.TempDir()
-	s := startCluster(t, withReleasedFiles(dir)...)
+	s := startCluster(t, append(withReleasedFiles(dir), withConfig(func(c *config.Config) { c.History.DenialsMiB = 1 }))...)
 	s.installLicense(t, releasedFeatures...)
 	request, path := s.licenseRequest(t), filepath.Join(dir, "floating.lic")
 	must(os.WriteFile(filepath.Join(dir, "request.txt"), []byte(request), 0o600))
@@ -377,6 +390,7 @@ func TestWriteReleasedFilesForCompatibilityTests(t *testing.T) {
 	s.writeVersion7(t)
 	s.writeVersion8(t)
 	s.writeVersion9(t)
+	s.writeVersion10(t)
 	s.forceSnapshot(t)
 	s.mustSucceed(t, "checkout", "cad", "--user", "bob", "--host", "ws-2", "--state", filepath.Join(dir, "steps.json"))
 	s.mustSucceed(t, "borrow", "cad", "--for", "2h", "--user", "ann", "--host", "ws-1", "--folder", filepath.Join(dir, "borrowed"))

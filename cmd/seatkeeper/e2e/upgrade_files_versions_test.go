@@ -11,7 +11,9 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
+	"github.com/seatkeeper/seatkeeper/cluster/history"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/license"
@@ -140,7 +142,8 @@ func (s *testCluster) readVersion6(t *testing.T) {
 	if policy := s.mustSucceed(t, "policy", "show"); !strings.Contains(policy, "# Agreed with the design team.") {
 		t.Errorf("the policy has lost its comment: %s", policy)
 	}
-	if imports := s.logImports(t); len(imports) != 1 || imports[0].Source.Vendor != "flex" {
+	ofVersion10 := func(x listedImport) bool { return x.Source.Vendor == "chi" }
+	if imports := slices.DeleteFunc(s.logImports(t), ofVersion10); len(imports) != 1 || imports[0].Source.Vendor != "flex" {
 		t.Errorf("got the imports %v, want only the one that was not removed", imports)
 	}
 	if usage := s.mustSucceed(t, "usage", "-o", "json"); strings.Contains(usage, "mistaken") {
@@ -259,4 +262,83 @@ func (s *testCluster) readVersion9(t *testing.T) {
 		"changes --since 2026-01-01 --kind product": {"Flow Basic"},
 		"changes --since 2026-01-01 --kind lease":   {"zoe"},
 	})
+}
+
+// releasedStorm is a number of denials that exceeds a tenant's smallest share of the history.
+const releasedStorm = history.SharePerMiB + 100
+
+// writeVersion10 stores the kinds of data that came with log version 10. readVersion10 checks that they are still there.
+func (s *testCluster) writeVersion10(t *testing.T) {
+	const profile = "profile: lifespan 1h grace 1m" // a waiting request has no grace period
+	byUser := strings.Replace(unsharedEntry("view", 1, profile), "share: none", "share: user max 4", 1)
+	s.applyLicense(t, "R-1", strings.Join([]string{unsharedEntry("solve", 2, profile), unsharedEntry("plot", 1, profile, "linger: 1h"), byUser}, "\n"))
+	s.checkout(t, "view", "Pia", "ws-12")
+	s.checkout(t, "view", "pia@corp", "ws-13")
+
+	s.checkout(t, "plot", "sam", "ws-14")
+	s.mustSucceed(t, "kill", "--requeue", "--feature", "plot", "--yes")
+	s.mustSucceed(t, "booking", "create", "job-4", "solve=2", "--for", "1h")
+	s.mustSucceed(t, "checkout", "solve", "--booking", "job-4", "--user", "rex", "--host", "cn02")
+	s.mustSucceed(t, "kill", "--requeue", "--booking", "job-4", "--yes")
+	s.mustSucceed(t, "checkout", "solve=2", "--user", "una", "--host", "cn03")
+	returning := &pb.CheckoutRequest{Feature: "solve", Booking: "job-4", User: "rex", Host: "cn02", QueueMs: 3_600_000}
+	if err := s.tryCheckout(t.Context(), returning); client.ReasonOf(err) != lease.InQueue {
+		t.Fatal("the requeued job does not wait: ", err)
+	}
+	s.mustSucceed(t, "booking", "create", "job-5", "cad", "--for", "1h")
+	s.mustSucceed(t, "booking", "cancel", "job-5")
+
+	s.mustSucceed(t, "usage", "import", "--zone", "UTC", writeTempFile(t, "lmgrd.log", ` 8:00:00 (lmgrd) TIMESTAMP 12/3/2026
+ 9:00:00 (chi) OUT: "spelled" Tom@ws1
+ 9:10:00 (chi) OUT: "spelled" tom@ws1.corp
+10:00:00 (chi) IN: "spelled" Tom@ws1
+10:10:00 (chi) IN: "spelled" tom@ws1.corp
+`))
+	s.mustSucceed(t, "price", "set", "solve", "640", "--from", "2026-01-01")
+	s.mustSucceed(t, "price", "remove", "solve")
+	const header = "product,features,seats,price,vendor,named\n"
+	s.mustSucceed(t, "price", "import", "--from", "2026-01-01", writeTempFile(t, "old.csv", header+"Former,spelled,2,310,chi,no\n"))
+	s.mustSucceed(t, "price", "import", "--from", "2026-12-15", writeTempFile(t, "new.csv", header+"Personal,spelled,4,120,chi,yes\n"))
+	s.mustSucceed(t, "price", "remove-product", "Former")
+
+	const other = "seatkeeper-license/1\nlicense: R-2\nvendor: %s\ntenant: lab\ncluster: any\nissued: 2026-01-01\n\n"
+	s.mustSucceed(t, "license", "apply", s.signDocument(t, writeTempFile(t, "license.txt", fmt.Sprintf(other, s.Vendor.Name)+unsharedEntry("scan", 1))))
+	for range releasedStorm {
+		if s.tryCheckout(t.Context(), &pb.CheckoutRequest{Tenant: "lab", Feature: "scan", Version: "2", User: "loop", Host: "ws-15"}) == nil {
+			t.Fatal("the checkout of an unlicensed version succeeded")
+		}
+	}
+	elapse(t, 10*time.Second) // the node summarizes the imported day in the background
+}
+
+func (s *testCluster) readVersion10(t *testing.T) {
+	s.readReportsOfVersion10(t)
+	s.checkJSONContains(t, map[string][]string{
+		"booking list": {`"requeued": 2`}, "queue": {`"rex"`}, "leases --feature plot": {`"sam"`, `"lingering"`}, "leases --feature view": {`"Pia"`, `"pia@corp"`},
+	})
+	s.expect(t, cli.ExitOK, `checkout view --user CORP\PIA --host ws-16`)
+	if s.tryCheckout(t.Context(), &pb.CheckoutRequest{Feature: "plot", User: "sam", Host: "ws-14", Display: ":0"}) == nil {
+		t.Error("the former holder could reuse the requeued seat")
+	}
+
+	s.mustSucceed(t, "kill", "--user", "una", "--yes")
+	s.checkJSONContains(t, map[string][]string{"leases --feature solve": {`"rex"`}, "booking list": {`"requeued": 1`}})
+}
+
+// readReportsOfVersion10 checks the prices, products and history, which a restored backup has too.
+func (s *testCluster) readReportsOfVersion10(t *testing.T) {
+	s.checkJSONContains(t, map[string][]string{
+		"price list --all":     {`"value": 640`, `"ended": true`},
+		"price products --all": {`"Former"`, `"ended": "20`, `"named": true`},
+
+		"changes --since 2026-01-01 --kind lease":   {`"requeued"`, "sam", "rex"},
+		"changes --since 2026-01-01 --kind booking": {`"job-5"`},
+		"changes --since 2026-01-01 --kind note":    {"ordered"},
+
+		"usage --since 2026-01-01 --feature solve":                        {`"reason": "requeued"`},
+		"usage --since 2026-01-01 --feature spelled --by user":            {`"peak": 2`},
+		"usage --since 2026-01-01 --feature spelled --by host":            {`"peak": 2`},
+		"usage --since 2026-01-01 --tenant lab --by feature --allow-gaps": {fmt.Sprint(`"denied_attempts": `, releasedStorm), `"denials_only": true`},
+	})
+	s.expect(t, cli.ExitOK, "price remove-product Personal --erase --dry-run", "is included in reports from 2026-12")
 }
