@@ -258,6 +258,8 @@ func (n *fakeNode) Leading() bool {
 	return n.leading
 }
 
+func (n *fakeNode) Alone() bool { return len(n.Peers()) == 1 }
+
 func (n *fakeNode) Peers() []cluster.Peer {
 	n.mu.Lock()
 	defer n.mu.Unlock()

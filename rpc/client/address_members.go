@@ -16,14 +16,17 @@ const (
 	// membersEvery makes a session refresh the member list within five minutes, although its timer may fire late. The
 	// retirement of a node relies on that limit.
 	membersEvery = 5*time.Minute - 2*maxSleep
-	// membersRetry makes it refresh the list within 30 s after a failure.
+	// membersRetry makes it refresh the list within 30 s after a failure, and while the cluster has fewer than
+	// usualMembers. Such a cluster may be about to grow.
 	membersRetry = 30*time.Second - maxSleep
 	usualMembers = 3
+	// aloneFor is how long a heartbeat postpones the refresh if the cluster still has only one node. It is the heartbeat
+	// interval of the default profile.
+	aloneFor = 40 * time.Second
 )
 
-// memberRefresh has the times of the next refresh for a session with leases, and for one without. The retirement of a node waits only for
-// the former, so the latter asks more often while the cluster has fewer than usualMembers, and may be about to grow.
-type memberRefresh struct{ holding, idle Instant }
+// memberRefresh says when to refresh a cluster's member list. Heartbeats can postpone it from next until latest.
+type memberRefresh struct{ next, aloneUntil, latest Instant }
 
 // follow returns the address to try after a redirect, or "" if the redirect must be ignored. Only redirects to known
 // members are followed. If the address is unknown, follow refreshes the member list first. One call refreshes each
@@ -106,29 +109,42 @@ func (c *Client) refreshMembers(ctx context.Context, cluster string) {
 		c.routes.ForgetRemembered()
 		c.recall.remember(members)
 		c.links.keepOnly(c.routes.Knows)
-		idle := membersEvery
+		next := membersEvery
 		if len(answer.Peers) < usualMembers {
-			idle = membersRetry
+			next = membersRetry
 		}
-		c.planMembers(cluster, membersEvery, idle)
+		c.planMembers(cluster, next, membersEvery)
 		return
 	}
 }
 
 // membersDue reports whether the member list needs a refresh. Sessions refresh the member list in the background, so
 // that a client with only one configured address can fail over when that node is lost.
-func (c *Client) membersDue(cluster string, idle bool) bool {
+func (c *Client) membersDue(cluster string) bool {
 	if c.cfg.Forward {
 		return false // with Forward, the client does not use the members' addresses
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	next, asked := c.membersNext[cluster]
-	return !asked || c.now() >= next.holding || idle && c.now() >= next.idle
+	r, asked := c.membersNext[cluster]
+	return !asked || c.now() >= min(max(r.next, r.aloneUntil), r.latest)
 }
 
-func (c *Client) planMembers(cluster string, holding, idle time.Duration) {
+func (c *Client) planMembers(cluster string, next, latest time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.membersNext[cluster] = memberRefresh{c.now().Add(holding), c.now().Add(idle)}
+	c.membersNext[cluster] = memberRefresh{c.now().Add(next), c.membersNext[cluster].aloneUntil, c.now().Add(latest)}
+}
+
+// noteAlone records whether the response to a heartbeat came from the cluster's only node.
+func (c *Client) noteAlone(cluster string, alone bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if r, asked := c.membersNext[cluster]; asked {
+		r.aloneUntil = c.now()
+		if alone {
+			r.aloneUntil = c.now().Add(aloneFor)
+		}
+		c.membersNext[cluster] = r
+	}
 }

@@ -356,50 +356,47 @@ func TestIdleClientUsesOnlyAStringOfItsCAThatWasSavedAfterItsStart(t *testing.T)
 	}
 }
 
-func TestProgramOnASingleNodeRarelyAsksForMembersButFollowsItsGrowth(t *testing.T) {
-	// After the growth, the first node stays for a while, as the leader or as a follower that is being retired.
-	for leader, stay := range map[string]time.Duration{"a:1": 5 * time.Minute, "b:1": 40 * time.Second} {
-		bubble(t, func(t *testing.T) {
-			f := newFake(t, "a:1")
-			_, s := f.open(t, f.config("a:1"), SessionConfig{})
-			l := mustCheckout(t, s, "cad")
-			time.Sleep(time.Hour)
-			if lists, heartbeats := f.count("peers"), f.count("renew"); lists > heartbeats/5 {
-				t.Errorf("the program fetched %d member lists for %d heartbeats", lists, heartbeats)
-			}
-
-			f.set(func() {
-				f.addNode(t, "b:1")
-				f.addNode(t, "c:1")
-				f.peers, f.leader = []string{"a:1", "b:1", "c:1"}, leader
-			})
-			time.Sleep(stay)
-			f.set(func() { f.leader, f.nodes["a:1"].down = "b:1", true })
-			f.nodes["a:1"].srv.Stop()
-			time.Sleep(10 * time.Minute)
-			if !l.Valid() {
-				t.Errorf("with the leader %s, the seat is lost: %v", leader, l.Err())
-			}
-		})
-	}
-}
-
-func TestIdleSessionOnASingleNodeLearnsOfNewMembersWithin30Seconds(t *testing.T) {
+func TestProgramOnASingleNodeRarelyAsksForMembers(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		_, s := f.open(t, f.config("a:1"), SessionConfig{})
-		if err := mustCheckout(t, s, "cad").CheckIn(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		time.Sleep(time.Second)
-		f.set(func() {
-			f.addNode(t, "b:1")
-			f.peers = []string{"a:1", "b:1"}
-		})
-		time.Sleep(29 * time.Second)
-
-		f.set(func() { f.leader, f.nodes["a:1"].down = "b:1", true })
-		f.nodes["a:1"].srv.Stop()
 		mustCheckout(t, s, "cad")
+		time.Sleep(time.Hour)
+		if lists := f.count("peers"); lists < 12 || lists > 14 {
+			t.Errorf("the program fetched %d member lists in an hour, want one for every five minutes", lists)
+		}
 	})
+}
+
+// The cluster grows at every phase of the program's timers. Then the first node crashes.
+func TestProgramOnASingleNodeLearnsOfNewMembersWithin45Seconds(t *testing.T) {
+	for _, ttl := range []time.Duration{30 * time.Second, 2 * time.Minute, time.Hour} {
+		for _, idle := range []bool{false, true} {
+			for growth := time.Second; growth < 6*time.Minute; growth += 23 * time.Second {
+				bubble(t, func(t *testing.T) {
+					f := newFake(t, "a:1")
+					f.set(func() { f.ttl = ttl })
+					_, s := f.open(t, f.config("a:1"), SessionConfig{})
+					l := mustCheckout(t, s, "cad")
+					time.Sleep(growth)
+					if idle {
+						if err := l.CheckIn(t.Context()); err != nil {
+							t.Fatal(err)
+						}
+					}
+					f.set(func() {
+						f.addNode(t, "b:1")
+						f.peers = []string{"a:1", "b:1"}
+					})
+					time.Sleep(45 * time.Second)
+
+					f.set(func() { f.leader, f.nodes["a:1"].down = "b:1", true })
+					f.nodes["a:1"].srv.Stop()
+					if _, err := s.Checkout(t.Context(), Item{Feature: "cad", Count: 1}); err != nil {
+						t.Errorf("TTL %v, idle %v, growth after %v: %v", ttl, idle, growth, err)
+					}
+				})
+			}
+		}
+	}
 }

@@ -50,7 +50,7 @@ func (s *Session) wakeIfDue(leases []*Lease) {
 			due = min(due, at)
 		}
 	}
-	if due < s.wakesAt || s.c.membersDue(s.cluster, len(s.held) == 0) {
+	if due < s.wakesAt || s.c.membersDue(s.cluster) {
 		s.wakeHeartbeat()
 	}
 }
@@ -161,7 +161,7 @@ func (s *Session) budget() (context.Context, context.CancelFunc) {
 func (s *Session) cleanupDue() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.opened && (s.needsCleanup || s.c.membersDue(s.cluster, len(s.held) == 0))
+	return s.opened && (s.needsCleanup || s.c.membersDue(s.cluster))
 }
 
 // cleanUp checks in leases that the application no longer holds, and refreshes the member list if that is due. The
@@ -173,10 +173,10 @@ func (s *Session) cleanUp() {
 	s.mu.Lock()
 	s.needsCleanup = false
 	back := s.pendingCheckIns()
-	cluster, idle := s.cluster, len(s.held) == 0
+	cluster := s.cluster
 	s.mu.Unlock()
 	_ = s.checkInAll(ctx, back) // failed check-ins are retried after the next heartbeat
-	if s.c.membersDue(cluster, idle) {
+	if s.c.membersDue(cluster) {
 		s.c.refreshMembers(ctx, cluster)
 	}
 }
@@ -229,6 +229,7 @@ func (s *Session) beatFor(ctx context.Context, nonce string) (*pb.RenewResponse,
 		return nil, s.beatFailed(gen, overtakes, err)
 	}
 	s.bindToCluster(a.cluster)
+	s.c.noteAlone(s.cluster, resp.OnlyNode)
 	s.failures = 0
 	s.beatRefusal = nil
 	s.resuming = false

@@ -147,6 +147,7 @@ func (*node) LostData() *cluster.LostDataError    { return nil }
 func (*node) EntryTime() time.Duration            { return 0 }
 func (*node) Date() time.Time                     { return time.Now() }
 func (*node) Peers() []cluster.Peer               { return nil }
+func (*node) Alone() bool                         { return false }
 func (*node) ID() string                          { return "n1" }
 func (*node) Name() string                        { return "n1" }
 func (*node) Mark() fsm.Mark                      { return fsm.Mark{} }

@@ -124,3 +124,26 @@ func (s *testCluster) replaceVoter(t *testing.T, old *dev.Node, id, name string)
 	})
 	return fresh
 }
+
+func TestHeartbeatSaysWhetherTheClusterHasOnlyOneNode(t *testing.T) {
+	t.Parallel()
+	s := startCluster(t, withNodes(1), withFeatures(unsharedFeature("cad", 1, longGraceProfile)))
+	program := s.connectWithNewToken(t, "--role", "client")
+	held, err := program.Seats.Checkout(t.Context(), &pb.CheckoutRequest{Feature: "cad", User: "ann", Host: "ws1"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	awaitHeartbeat := func(onlyNode bool) {
+		eventually(t, fmt.Sprint("a heartbeat with only_node ", onlyNode), func() error {
+			renewed, err := program.Seats.Renew(t.Context(), &pb.RenewRequest{SessionId: held.Session.Id, SessionSecret: held.Session.Secret})
+			if err == nil && renewed.OnlyNode != onlyNode {
+				return errNotYet
+			}
+			return err
+		})
+	}
+
+	awaitHeartbeat(true)
+	s.addNode(t, "node-2")
+	awaitHeartbeat(false)
+}

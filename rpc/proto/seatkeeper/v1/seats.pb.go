@@ -1383,7 +1383,9 @@ type RenewResponse struct {
 	// The Raft term of that log entry.
 	Term uint64 `protobuf:"varint,5,opt,name=term,proto3" json:"term,omitempty"`
 	// The license proof, if the request had a `nonce`.
-	Proof         *Proof `protobuf:"bytes,6,opt,name=proof,proto3,oneof" json:"proof,omitempty"`
+	Proof *Proof `protobuf:"bytes,6,opt,name=proof,proto3,oneof" json:"proof,omitempty"`
+	// True if the cluster has only one node, so that the client need not ask for other members. Always false in a pipeline.
+	OnlyNode      bool `protobuf:"varint,7,opt,name=only_node,json=onlyNode,proto3" json:"only_node,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1458,6 +1460,13 @@ func (x *RenewResponse) GetProof() *Proof {
 		return x.Proof
 	}
 	return nil
+}
+
+func (x *RenewResponse) GetOnlyNode() bool {
+	if x != nil {
+		return x.OnlyNode
+	}
+	return false
 }
 
 // RenewBatchRequest holds the heartbeats of up to 4,096 sessions. It uses parallel arrays instead of one message per
@@ -2590,7 +2599,7 @@ const file_seatkeeper_v1_seats_proto_rawDesc = "" +
 	"background\x18\b \x01(\bR\n" +
 	"backgroundB\n" +
 	"\n" +
-	"\b_idle_ms\"\x8b\x02\n" +
+	"\b_idle_ms\"\xa8\x02\n" +
 	"\rRenewResponse\x120\n" +
 	"\asession\x18\x01 \x01(\v2\x16.seatkeeper.v1.SessionR\asession\x12,\n" +
 	"\x06leases\x18\x02 \x03(\v2\x14.seatkeeper.v1.LeaseR\x06leases\x12,\n" +
@@ -2598,7 +2607,8 @@ const file_seatkeeper_v1_seats_proto_rawDesc = "" +
 	"\n" +
 	"raft_index\x18\x04 \x01(\x04R\traftIndex\x12\x12\n" +
 	"\x04term\x18\x05 \x01(\x04R\x04term\x12/\n" +
-	"\x05proof\x18\x06 \x01(\v2\x14.seatkeeper.v1.ProofH\x00R\x05proof\x88\x01\x01B\b\n" +
+	"\x05proof\x18\x06 \x01(\v2\x14.seatkeeper.v1.ProofH\x00R\x05proof\x88\x01\x01\x12\x1b\n" +
+	"\tonly_node\x18\a \x01(\bR\bonlyNodeB\b\n" +
 	"\x06_proof\"\x99\x01\n" +
 	"\x11RenewBatchRequest\x12\x1f\n" +
 	"\vsession_ids\x18\x01 \x01(\fR\n" +
