@@ -25,8 +25,8 @@ const (
 	aloneFor = 40 * time.Second
 )
 
-// memberRefresh says when to refresh a cluster's member list. Heartbeats can postpone it from next until latest.
-type memberRefresh struct{ next, aloneUntil, latest Instant }
+// memberRefresh has the planned time of a cluster's next refresh, and the time until which heartbeats have postponed it.
+type memberRefresh struct{ next, aloneUntil Instant }
 
 // follow returns the address to try after a redirect, or "" if the redirect must be ignored. Only redirects to known
 // members are followed. If the address is unknown, follow refreshes the member list first. One call refreshes each
@@ -60,7 +60,7 @@ func (c *Client) mayContact(member string) bool {
 // and then the other configured addresses. If none of these nodes responds, refreshMembers tries the members that it
 // discovered earlier, because all configured nodes may have been replaced.
 func (c *Client) refreshMembers(ctx context.Context, cluster string) {
-	c.planMembers(cluster, membersRetry, membersRetry)
+	c.planMembers(cluster, membersRetry)
 	for _, addr := range c.routes.Configured {
 		c.startLookup(addr)
 	}
@@ -109,11 +109,9 @@ func (c *Client) refreshMembers(ctx context.Context, cluster string) {
 		c.routes.ForgetRemembered()
 		c.recall.remember(members)
 		c.links.keepOnly(c.routes.Knows)
-		next := membersEvery
-		if len(answer.Peers) < usualMembers {
-			next = membersRetry
+		if len(answer.Peers) >= usualMembers {
+			c.planMembers(cluster, membersEvery)
 		}
-		c.planMembers(cluster, next, membersEvery)
 		return
 	}
 }
@@ -127,13 +125,13 @@ func (c *Client) membersDue(cluster string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	r, asked := c.membersNext[cluster]
-	return !asked || c.now() >= min(max(r.next, r.aloneUntil), r.latest)
+	return !asked || c.now() >= max(r.next, r.aloneUntil)
 }
 
-func (c *Client) planMembers(cluster string, next, latest time.Duration) {
+func (c *Client) planMembers(cluster string, in time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.membersNext[cluster] = memberRefresh{c.now().Add(next), c.membersNext[cluster].aloneUntil, c.now().Add(latest)}
+	c.membersNext[cluster] = memberRefresh{next: c.now().Add(in)}
 }
 
 // noteAlone records whether the response to a heartbeat came from the cluster's only node.

@@ -23,7 +23,7 @@ import (
 // member list that earlier programs have remembered, and from a newly saved string. Neither file needs to be trusted,
 // because the string's fingerprints verify every node before it gets a secret.
 //
-// A program fetches the member list after its first checkout, when it finds a new leader, and every five minutes.
+// A program fetches the member list after its first checkout, when it finds a new leader, and whenever membersDue says so.
 //
 // A home directory can hang, so all file access runs in the background, with at most one read and one write at a time.
 

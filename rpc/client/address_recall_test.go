@@ -356,14 +356,14 @@ func TestIdleClientUsesOnlyAStringOfItsCAThatWasSavedAfterItsStart(t *testing.T)
 	}
 }
 
-func TestProgramOnASingleNodeRarelyAsksForMembers(t *testing.T) {
+func TestProgramOnASingleNodeStopsAskingForMembers(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFake(t, "a:1")
 		_, s := f.open(t, f.config("a:1"), SessionConfig{})
 		mustCheckout(t, s, "cad")
 		time.Sleep(time.Hour)
-		if lists := f.count("peers"); lists < 12 || lists > 14 {
-			t.Errorf("the program fetched %d member lists in an hour, want one for every five minutes", lists)
+		if lists := f.count("peers"); lists > 2 {
+			t.Errorf("the program fetched %d member lists, want none after its first heartbeat", lists)
 		}
 	})
 }
