@@ -50,7 +50,7 @@ type Node interface {
 	EntryTime() time.Duration
 	// Peers lists the members of the Raft group, including this node.
 	Peers() []cluster.Peer
-	// Alone reports whether this node is the only member. It is called for every heartbeat.
+	// Alone reports whether this node is the only member. It is called for every unary heartbeat, so it must be cheap.
 	Alone() bool
 	// ID returns the full server ID, NAME-INCARNATION. Name returns the configured name.
 	ID() string

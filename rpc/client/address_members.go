@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// membersEvery makes a session refresh the member list within five minutes, although its timer may fire late. The
-	// retirement of a node relies on that limit.
+	// membersEvery makes a session refresh the list of a cluster with usualMembers or more within five minutes, although
+	// its timer may fire late. The retirement of a node relies on that limit.
 	membersEvery = 5*time.Minute - 2*maxSleep
 	// membersRetry makes it refresh the list within 30 s after a failure, and while the cluster has fewer than
 	// usualMembers. Such a cluster may be about to grow.
