@@ -218,9 +218,13 @@ func buildOnce(t *testing.T, name string, build func(path string)) string {
 }
 
 // goBuild runs "go build" in a directory. It uses the lowest priority, because a compiler that occupies every core
-// causes elections in the clusters of other tests.
+// causes elections in the clusters of other tests. The last argument is the package.
 func goBuild(t *testing.T, dir string, args ...string) {
 	t.Helper()
+	// Fetch missing modules at the normal priority. At the lowest, a download times out on a busy machine.
+	if out, err := exec.CommandContext(t.Context(), "go", "list", "-C", dir, "-f", "{{.Name}}", args[len(args)-1]).CombinedOutput(); err != nil {
+		t.Fatalf("go list in %s: %v\n%s", dir, err, out)
+	}
 	build := exec.CommandContext(t.Context(), "nice", append([]string{"-n", "19", "go", "build", "-C", dir, "-ldflags", "-s -w"}, args...)...)
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {
