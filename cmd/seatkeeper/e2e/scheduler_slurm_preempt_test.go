@@ -138,8 +138,8 @@ func (f *preemptionFarm) preempt(t *testing.T, long *steppingJob, suspension tim
 	earlier := f.sh(t, 0, "printf %s "+pauses)
 	follow(blocks[1])
 	f.until(t, "[ "+pauses+" -gt "+earlier+" ] && seatkeeper queue | grep root")
-	paused := f.steps(long)
-	if ran := paused[len(before):]; len(ran) > 0 {
+	paused := time.Now()
+	if ran := f.steps(long)[len(before):]; len(ran) > 0 {
 		t.Logf("the resumed job ran for %v before it was paused", ran[len(ran)-1].Sub(ran[0]))
 	}
 
@@ -148,8 +148,11 @@ func (f *preemptionFarm) preempt(t *testing.T, long *steppingJob, suspension tim
 	f.finish(t, urgent)
 	f.awaitSeat(t, long)
 	urgentSteps := f.steps(urgent)
-	if next := f.steps(long)[len(paused)]; next.Before(urgentSteps[len(urgentSteps)-1]) {
-		t.Errorf("the paused job took a step at %v, while the urgent job had the seat", next)
+	// Steps are selected by their times, because the job may be paused after it has read the clock and before it prints.
+	for _, at := range f.steps(long) {
+		if at.After(paused) && at.Before(urgentSteps[len(urgentSteps)-1]) {
+			t.Errorf("the job took a step %v after it was paused, while the urgent job had the seat", at.Sub(paused))
+		}
 	}
 }
 
