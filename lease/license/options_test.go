@@ -112,6 +112,16 @@ func TestFlexNetOptionIsRejectedIfImportingWouldChangeItsMeaning(t *testing.T) {
 	}
 }
 
+func TestReportSaysWhichNamesStayCaseInsensitive(t *testing.T) {
+	o, err := ParseOptions([]byte("GROUPCASEINSENSITIVE ON\nGROUPCASEINSENSITIVE off\n"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if o.Policy.FoldCase || !strings.Contains(o.Lines[1].Becomes, "users, hosts and projects never are") {
+		t.Errorf("FoldCase is %v, and the report is:\n%s", o.Policy.FoldCase, optionsReport(o))
+	}
+}
+
 func TestParseOptionsRefusesBinaryAndOversizedFiles(t *testing.T) {
 	for name, file := range map[string][]byte{
 		"binary": {'M', 0, 'X'}, "not UTF-8": {0xe9}, "too large": bytes.Repeat([]byte("#"), MaxOptionsBytes+1),
