@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -37,6 +38,33 @@ func TestEveryMutantHasATestOrAChaosScenario(t *testing.T) {
 	for _, m := range run.Mutants() {
 		if m.Server != "" && !known[m.Server] {
 			t.Errorf("the chaos harness uses mutant %s, which is not in the table", m.Server)
+		}
+	}
+}
+
+// "make test-mutants" finds a renamed test too, but CI does not run it.
+func TestEveryTestOfAMutantExists(t *testing.T) {
+	declaration := regexp.MustCompile(`(?m)^func (Test\w+)\(`)
+	names := map[string][]string{} // by package
+	for _, m := range mutants {
+		for _, selected := range m.tests {
+			if names[selected.pkg] == nil {
+				files, _ := filepath.Glob(filepath.Join("../..", selected.pkg, "*_test.go")) // the pattern is valid
+				for _, file := range files {
+					source, err := os.ReadFile(file)
+					if err != nil {
+						t.Fatal(err)
+					}
+					for _, match := range declaration.FindAllSubmatch(source, -1) {
+						names[selected.pkg] = append(names[selected.pkg], string(match[1]))
+					}
+				}
+			}
+
+			pattern, _, _ := strings.Cut(selected.run, "/")
+			if !slices.ContainsFunc(names[selected.pkg], regexp.MustCompile(pattern).MatchString) {
+				t.Errorf("mutant %s: no test in %s matches %s", m.name, selected.pkg, pattern)
+			}
 		}
 	}
 }

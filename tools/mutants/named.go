@@ -13,9 +13,9 @@ var namedChecks = []mutant{
 		tests: []test{regression("TestDenialOfANamedSeatSaysWhyTheUserHasNoPlace")},
 	},
 	{
-		name: "named-second-seat", what: "another spelling of a name takes a colleague's seat",
+		name: "named-second-seat", what: "a named user takes a second seat",
 		edits: []edit{{"lease/policy_admit.go", "x.postNamed(n, who.Principal)", ""}},
-		tests: []test{regression("TestOtherSpellingOfANamedUserTakesNoSecondSeat")},
+		tests: []test{regression("TestPlaceOfANamedUserGivesAllSpellingsOneSeat")},
 	},
 	{
 		name: "named-order", what: "a named user takes a floating seat while the named one is idle",
