@@ -144,6 +144,15 @@ func TestProcedureNodeDoesNotCatchUp(t *testing.T) {
 	p.waitForCount(p.command("seatkeeper doctor -q"), "lag/stalled", 0)
 }
 
+// restartEachAfter runs a script on each of the three nodes in turn, and restarts the node.
+func (s *site) restartEachAfter(script string) {
+	s.t.Helper()
+	for machine := 1; machine <= 3; machine++ {
+		s.sh(onMachines(script+restartNode, machine))
+		s.waitUntilHealthy(3)
+	}
+}
+
 // diagnoseDisk waits until the doctor on a node reports a finding.
 func (s *site) diagnoseDisk(machine int, finding string) {
 	s.t.Helper()
@@ -153,6 +162,10 @@ func (s *site) diagnoseDisk(machine int, finding string) {
 
 func TestProcedureDiskIsFull(t *testing.T) {
 	p := startProcedure(t, "The disk is full or nearly full")
+	// Only the next backup ends the alarm about one that lacks history.
+	p.restartEachAfter(editConfig(`s|^data_dir: .*|&\nbackups: {every: 1m}|`))
+	p.makeLeader(1)
+
 	const fill = "mount -o remount,size=200m /var/lib; fallocate -l $(($(df --output=avail /var/lib | tail -1) - 12000))K /var/lib/other"
 	p.sh(onMachines(fill, 1))
 	p.diagnoseDisk(1, "FAIL  disk/space")
@@ -160,6 +173,7 @@ func TestProcedureDiskIsFull(t *testing.T) {
 	p.sh(onMachines(fill, 2, 3))
 	p.waitForOutput(asClient("seatkeeper run cad --timeout 2s -- true"), "disk")
 	p.waitForOutput(curlCheckout, `"reason":"overloaded"`, `"detail":"disk_full"`)
+	p.waitForOutput(p.command("seatkeeper doctor -q"), "not all of the usage history")
 	p.checkSeatKept()
 
 	p.sh(onMachines("! cat /dev/zero >>/var/lib/other", 3))

@@ -177,10 +177,7 @@ func TestProcedureRebuildLostClusterBesideItsBackups(t *testing.T) {
 	const backupDir = "/var/lib/seatkeeper/backups"
 	// These settings admit the test's shell by its network, and make the nodes delete backups soon.
 	const settings = `s|^data_dir: .*|&\naccess: {networks: [10.9.0.254/32=default]}\nbackups: {keep: 2, every: 1m}|`
-	for machine := 1; machine <= 3; machine++ {
-		p.sh(onMachines(editConfig(settings)+"; rm -f "+backupDir+"/*.snap"+restartNode, machine))
-		p.waitUntilHealthy(3)
-	}
+	p.restartEachAfter(editConfig(settings) + "; rm -f " + backupDir + "/*.snap")
 	p.makeLeader(1)
 	p.sh(asWorkstation("seatkeeper run cad --user early -- true"))
 	p.waitForBackups(1, 2)
@@ -259,10 +256,7 @@ func TestProcedureAutomaticBackups(t *testing.T) {
 	p.waitForOutput(p.command("seatkeeper doctor"), "the newest backup is", "node-1")
 	p.sh(onMachines("cp -r /var/lib/seatkeeper/backups /mnt/admin/copied", 1) + "\nseatkeeper snapshot inspect copied/*.snap")
 
-	for machine := 1; machine <= 3; machine++ {
-		p.sh(onMachines("install -d -o seatkeeper /var/backups;"+editConfig(`s|^data_dir: .*|&\nbackups: {dir: /var/backups}|`)+restartNode, machine))
-		p.waitUntilHealthy(3)
-	}
+	p.restartEachAfter("install -d -o seatkeeper /var/backups;" + editConfig(`s|^data_dir: .*|&\nbackups: {dir: /var/backups}|`))
 	p.makeLeader(2)
 	newest := strings.TrimSpace(p.waitForOutput("ls /mnt/node-2/var/backups/*.snap 2>/dev/null", ".snap"))
 	p.sh("seatkeeper snapshot inspect " + newest + "; seatkeeper snapshot restore --yes " + newest)
