@@ -42,6 +42,12 @@ func busyHistory(t *testing.T) (*history.Store, lease.Date) {
 	return store, lease.DateOf(site.Now())
 }
 
+// leadAt moves the leader's state to the end of a busyHistory.
+func leadAt(leader *fakeLeader, end lease.Date) {
+	lead, _ := fsm.EncodeLead(fsm.Lead{Node: "n1-00000000", ClusterID: "first", Version: "test"}, end)
+	leader.machine.Apply(&raft.Log{Index: math.MaxInt32, Term: 1, Data: lead})
+}
+
 func sizeOfDir(t *testing.T, dir string) (size int64) {
 	err := filepath.Walk(dir, func(_ string, info fs.FileInfo, err error) error {
 		if err == nil && !info.IsDir() {
@@ -61,8 +67,7 @@ func TestBackupKeepsTheStateAndLeavesOutTheHistoryThatDoesNotFit(t *testing.T) {
 	backUp := func(room int64) (size int64, alarm error) {
 		dir := t.TempDir()
 		k, leader, _ := newTestScheduler(t, config.Backups{Dir: dir, Every: "1h"})
-		lead, _ := fsm.EncodeLead(fsm.Lead{Node: "n1-00000000", ClusterID: "first", Version: "test"}, end)
-		leader.machine.Apply(&raft.Log{Index: math.MaxInt32, Term: 1, Data: lead})
+		leadAt(leader, end)
 		leader.store, leader.room = store, func() int64 { return room - sizeOfDir(t, dir) }
 
 		name, err := k.backUp(t.Context())
@@ -112,8 +117,7 @@ func TestBackupsWithoutHistoryKeepTheLastCompleteOneAndEachOtherWhileTheyFit(t *
 	store, end := busyHistory(t)
 	dir := t.TempDir()
 	k, leader, now := newTestScheduler(t, config.Backups{Dir: dir, Every: "1h", Keep: 2})
-	lead, _ := fsm.EncodeLead(fsm.Lead{Node: "n1-00000000", ClusterID: "first", Version: "test"}, end)
-	leader.machine.Apply(&raft.Log{Index: math.MaxInt32, Term: 1, Data: lead})
+	leadAt(leader, end)
 	leader.store = store
 	backUpAfter(t, k, now, 0)
 
@@ -124,5 +128,20 @@ func TestBackupsWithoutHistoryKeepTheLastCompleteOneAndEachOtherWhileTheyFit(t *
 	want := []string{"seatkeeper-20260210T080000Z.snap", "seatkeeper-20260210T100000Z.snap", "seatkeeper-20260210T110000Z.snap"}
 	if got, err := k.list(); err != nil || !slices.Equal(got, want) {
 		t.Errorf("the backups are %v (%v), want %v", got, err, want)
+	}
+}
+
+func TestAlarmAboutMissingHistoryEndsWithTheNextCompleteBackup(t *testing.T) {
+	store, end := busyHistory(t)
+	k, leader, now := newTestScheduler(t, config.Backups{Dir: t.TempDir(), Every: "1h"})
+	leadAt(leader, end)
+	leader.store, leader.room = store, func() int64 { return -1 }
+	if backUpAfter(t, k, now, 0); k.incomplete == nil {
+		t.Fatal("a backup without room for the history raised no alarm")
+	}
+
+	leader.room = func() int64 { return math.MaxInt32 }
+	if backUpAfter(t, k, now, time.Hour); k.incomplete != nil {
+		t.Errorf("the alarm stays after a complete backup: %v", k.incomplete)
 	}
 }
