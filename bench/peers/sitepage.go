@@ -110,7 +110,8 @@ func (m *markdown) largeFleet(r *results) {
 
 %.0f [separate programs](#separate-programs) start at %.0f per second and hold their seats. Each has its own Go SDK client and TLS connection, and
 the nodes use default settings. The leader is then killed. A program reconnects only when its next heartbeat is due, so it takes
-at least one heartbeat interval until all programs have renewed their leases. The *delay* of a heartbeat is the time between its due time and the successful response.`,
+at least one heartbeat interval until all programs have renewed their leases. The *delay* of a heartbeat is the time between its due time and the successful response.
+The simulated programs share the CPUs with the nodes, so the longest delay [varies widely](../../contributing/benchmarks.md#a-large-fleet-and-a-leader-kill) between runs.`,
 		r.setting(runLargeFleet, "programs"), r.setting(runLargeFleet, "rate"))
 	value := func(name string) spread { return r.single(runLargeFleet, name, 1) }
 	m.results(
