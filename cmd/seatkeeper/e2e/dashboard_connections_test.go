@@ -229,7 +229,7 @@ func TestDashboardWorksUnderAReverseProxySubpath(t *testing.T) {
 	p.do(chromedp.Navigate(proxy.URL + "/licenses/ui/#leases"))
 	p.waitFor("the sign-in dialog", signedOut)
 	p.do(chromedp.Click(chromedp.ID("provider")))
-	p.waitFor("the provider's form", `document.readyState === 'complete' && document.getElementById('password')`)
+	p.waitFor("the provider's form", `document.getElementById('password')`)
 	p.do(typeInto("username", "zoë"), typeInto("password", "pw"), chromedp.Click(chromedp.CSS("button")))
 	p.waitForText("tbody tr", "ann")
 	p.do(chromedp.Click(chromedp.CSS(`tbody tr button.kill`)), chromedp.WaitVisible(chromedp.ID("kill")))

@@ -66,7 +66,7 @@ func (p *page) signInWithProvider(user string) {
 	p.t.Helper()
 	p.waitFor("the dialog", signedOut)
 	p.do(chromedp.Click(chromedp.ID("provider")))
-	p.waitFor("the provider's form", `document.readyState === 'complete' && document.getElementById('password')`)
+	p.waitFor("the provider's form", `document.getElementById('password')`)
 	p.do(typeInto("username", user), typeInto("password", "pw"), chromedp.Click(chromedp.CSS("button")))
 }
 

@@ -173,13 +173,14 @@ func (p *page) visibleText() string {
 	return text
 }
 
-// waitFor waits until an expression is true in the page.
+// waitFor waits until an expression is true in a page that has finished loading. After a click on a link, the expression
+// could otherwise be true of the first part of the new page, and the next check would see an incomplete page.
 func (p *page) waitFor(what, expression string) {
 	p.t.Helper()
 	err := cli.WaitFor(p.t.Context(), what, waitTimeout, func(ctx context.Context) error {
-		ok, err := chromedp.Run(p.ctx, chromedp.Evaluate[bool](`Boolean(`+expression+`)`))
+		ok, err := chromedp.Run(p.ctx, chromedp.Evaluate[bool](`document.readyState === 'complete' && Boolean(`+expression+`)`))
 		if err == nil && !ok {
-			err = fmt.Errorf("expression is false: %s", expression)
+			err = fmt.Errorf("the page is loading, or this expression is false: %s", expression)
 		}
 		return err
 	})
