@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -21,6 +22,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/offline"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
 // borrower is a test cluster together with a client machine's directory of borrowed seats.
@@ -147,7 +149,9 @@ func TestBorrowedSeatSurvivesALeaderFailure(t *testing.T) {
 	}
 	v.mustRun(t, nil, "borrow", "revoke", "--lease", fmt.Sprint(other.Id), "--now")
 	v.waitInUse(t, "van", 0)
-	if a := v.status(t).ActiveAlarms; len(a) != 1 || !strings.Contains(a[0].Text, "van") {
+	// Whether the killed node has its alarm by now depends on the speed of the machine.
+	aboutKilledNode := func(a *pb.Alarm) bool { return a.Kind == "node_lost" && v.Node(a.Subject) == old }
+	if a := slices.DeleteFunc(v.status(t).ActiveAlarms, aboutKilledNode); len(a) != 1 || !strings.Contains(a[0].Text, "van") {
 		t.Errorf("want one alarm about the overdraft: %q", a)
 	}
 	if err := old.Start(); err != nil {
