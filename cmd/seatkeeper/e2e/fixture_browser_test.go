@@ -25,8 +25,9 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/console"
 )
 
-// browsers are the names of the Chromium binary, in order of preference.
-var browsers = []string{"chromium", "chromium-browser", "google-chrome", "chrome"}
+// browsers are the names of the Chromium binary, in order of preference. The headless shell has the same engine, and needs half
+// the CPU time. Debian's script for it would stay as its parent, and the browser would outlive a test that is killed.
+var browsers = []string{"/usr/lib/chromium/chromium-headless-shell", "chromium", "chromium-browser", "google-chrome", "chrome"}
 
 // page is one tab of a real browser. Any message in its console, including a Content Security Policy violation, fails the test.
 type page struct {
@@ -50,7 +51,7 @@ func openBrowser(t *testing.T) *page {
 		}
 	}
 	if binary == "" {
-		t.Skip("no Chromium found: apt-get install chromium")
+		t.Skip("no Chromium found: apt-get install chromium-headless-shell")
 	}
 	alloc, stop := chromedp.NewExecAllocator(context.Background(), append(chromedp.DefaultExecAllocatorOptions[:],
 		chromedp.ExecPath(binary), chromedp.ModifyCmdFunc(keepNormalPriority), chromedp.NoSandbox,

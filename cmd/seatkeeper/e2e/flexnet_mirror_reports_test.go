@@ -106,7 +106,6 @@ func TestCommandsWorkOnSeatsMirroredFromAFlexNetServer(t *testing.T) {
 				{"usage --peaks --feature fem", cli.ExitOK, `(?m)^fem +- +2 +\S+ +4 `}}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
 			report := writeTempFile(t, "report.txt", c.report)
 			config := writeTempFile(t, "mirror.yaml", fmt.Sprintf("mirror: {name: %s, command: [cat, %q]%s}", name, report, c.config))
 			startProcess(t, mirrorEnv, exec.Command(binary, "mirror", "--config", config))
