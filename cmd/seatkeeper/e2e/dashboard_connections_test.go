@@ -59,7 +59,7 @@ func (p *page) openTab(address string, window bool) *page {
 func TestDashboardStaysLiveWithManyTabsAndDeadConnections(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	p := openBrowser(t)
+	p := openFullBrowser(t)
 	var streams atomic.Int32
 	awaitStreams := func(t *testing.T, want int32) {
 		eventually(t, "streams to end", func() error {

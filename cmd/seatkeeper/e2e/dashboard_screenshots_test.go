@@ -15,7 +15,7 @@ import (
 func TestDashboardRendersPagesForScreenshotsInTheManual(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	p := openBrowser(t)
+	p := openFullBrowser(t) // the pictures must show what users see
 	s := startRealisticSite(t)
 	defer p.leave()
 	// The picture of a user's page shows a lost seat next to a denial.

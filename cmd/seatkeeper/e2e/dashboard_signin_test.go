@@ -152,7 +152,7 @@ func TestDashboardTellsAnEngineerWithoutATokenWhenASeatIsFree(t *testing.T) {
 func TestDashboardSingleSignOnWorksOnEveryNode(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	p := openBrowser(t)
+	p := openFullBrowser(t)
 	s := startCluster(t, withLogs(), withFeatures(sampleFeature("cad", 3, longTTLProfile)))
 	defer p.leave()
 	issuer := startProvider(t, s)

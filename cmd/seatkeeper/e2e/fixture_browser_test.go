@@ -25,9 +25,12 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/console"
 )
 
-// browsers are the names of the Chromium binary, in order of preference. The headless shell has the same engine, and needs half
-// the CPU time. Debian's script for it would stay as its parent, and the browser would outlive a test that is killed.
-var browsers = []string{"/usr/lib/chromium/chromium-headless-shell", "chromium", "chromium-browser", "google-chrome", "chrome"}
+// fullBrowsers are the names of the Chromium binary, in order of preference.
+var fullBrowsers = []string{"chromium", "chromium-browser", "google-chrome", "chrome"}
+
+// headlessShell has Chromium's engine without its windows, and needs half the CPU time. The path bypasses Debian's script,
+// because only the process that a test starts is killed with that test.
+const headlessShell = "/usr/lib/chromium/chromium-headless-shell"
 
 // page is one tab of a real browser. Any message in its console, including a Content Security Policy violation, fails the test.
 type page struct {
@@ -43,15 +46,27 @@ type page struct {
 // openBrowser opens a tab, or skips the test where there is no browser. The browser accepts the CA of any test cluster.
 func openBrowser(t *testing.T) *page {
 	t.Helper()
+	return startBrowser(t, append([]string{headlessShell}, fullBrowsers...))
+}
+
+// openFullBrowser is like openBrowser, but does not use the headless shell, which never hides a tab.
+func openFullBrowser(t *testing.T) *page {
+	t.Helper()
+	return startBrowser(t, fullBrowsers)
+}
+
+// startBrowser opens a tab in the first of the programs that is installed.
+func startBrowser(t *testing.T, programs []string) *page {
+	t.Helper()
 	var binary string
-	for _, name := range browsers {
+	for _, name := range programs {
 		if path, err := exec.LookPath(name); err == nil {
 			binary = path
 			break
 		}
 	}
 	if binary == "" {
-		t.Skip("no Chromium found: apt-get install chromium-headless-shell")
+		t.Skip("no Chromium found: apt-get install chromium")
 	}
 	alloc, stop := chromedp.NewExecAllocator(context.Background(), append(chromedp.DefaultExecAllocatorOptions[:],
 		chromedp.ExecPath(binary), chromedp.ModifyCmdFunc(keepNormalPriority), chromedp.NoSandbox,
