@@ -1,11 +1,12 @@
 package manual
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/seatkeeper/seatkeeper/internal/lazyregexp"
 )
 
 // term is a word or a name that a search looks for.
@@ -28,7 +29,7 @@ type vocabulary struct {
 }
 
 // plainWord matches a word with at most one hyphen. Flags, keys and paths have only one spelling.
-var plainWord = regexp.MustCompile(`^[a-z]+(-[a-z]+)?$`)
+var plainWord = lazyregexp.New(`^[a-z]+(-[a-z]+)?$`)
 
 // newVocabulary collects the words of the pages. Two words in a row count as a compound if the manual also writes them as one.
 func newVocabulary(pages map[string]*page) vocabulary {
@@ -46,7 +47,7 @@ func newVocabulary(pages map[string]*page) vocabulary {
 		}
 	}
 	for _, word := range words {
-		if plainWord.MatchString(word) {
+		if plainWord().MatchString(word) {
 			add(keyOf(word), word)
 		} else {
 			names = append(names, word)
@@ -74,7 +75,7 @@ func keyOf(word string) string {
 func (v vocabulary) joins(first, second string) (key string, ok bool) {
 	word := first + "-" + second
 	key = keyOf(word)
-	return key, v.spellings[key] != nil && plainWord.MatchString(word) && first != "a" // "a way" is not "away"
+	return key, v.spellings[key] != nil && plainWord().MatchString(word) && first != "a" // "a way" is not "away"
 }
 
 // termsOf returns the distinct terms of a query. People type questions, so it omits the words that say nothing about
@@ -108,7 +109,7 @@ func (v vocabulary) firstTerms(words []string) (terms []term, length int) {
 	}
 
 	word := words[0]
-	if !plainWord.MatchString(word) {
+	if !plainWord().MatchString(word) {
 		return []term{{stem: stem(word)}}, 1
 	}
 
